@@ -12,7 +12,7 @@
 //! Invariants:
 //! 1. Each side writes before it reads, so of two conflicting requests at least one sees the other.
 //! 2. A statement that releases a lock, or fails to take one, returns only once the intent is gone.
-//! 3. No transaction of a session commits after one of its locks has expired.
+//! 3. No transaction of a session commits after one of its locks has expired or was released.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,6 +30,7 @@ use parking_lot::Mutex;
 use crate::kv::{Batch, txn_error};
 use crate::node::SqlNode;
 use crate::plan::AdvisoryMode;
+use crate::timer::Timer;
 
 /// The distance of a transaction's deadline once its session has released all locks. It is finite,
 /// since schema changes wait for the deadline of a commit with an unknown outcome.
@@ -61,11 +62,21 @@ struct State {
     /// The releases of the KV transactions that have tried to lock during the session's
     /// transaction. A cancelled statement drops those without waiting.
     releases: Option<PendingReleases>,
-    /// The node's clock, from the first lock in `held` on.
-    clock: Option<Clock>,
+    /// The node's clock and timer, from the first lock in `held` on.
+    time: Option<(Clock, Arc<dyn Timer>)>,
+    /// The wall time until which a commit under these locks may still take effect.
+    unknown_commit_nanos: u64,
 }
 
 impl State {
+    /// Returns the wait for a commit with an unknown outcome, if a release needs one.
+    fn release_delay(&self) -> Option<BoxFuture<'static, ()>> {
+        let (clock, timer) = self.time.as_ref()?;
+        let nanos = self.unknown_commit_nanos.saturating_sub(clock.wall_nanos());
+        (nanos > 0 && self.held.values().any(HeldLock::is_unused))
+            .then(|| timer.sleep(Duration::from_nanos(nanos)))
+    }
+
     fn remove_if(&mut self, condition: impl Fn(&HeldLock) -> bool) -> Vec<HeldLock> {
         let keys: Vec<_> =
             self.held.iter().filter(|(_, it)| condition(it)).map(|(key, _)| key.clone()).collect();
@@ -84,6 +95,10 @@ struct HeldLock {
 }
 
 impl HeldLock {
+    fn is_unused(&self) -> bool {
+        self.count == 0 && self.savepoints.is_none()
+    }
+
     fn add(&mut self, mode: AdvisoryMode, savepoints: usize) {
         self.count += u64::from(!mode.transactional);
         self.savepoints = self.savepoints.or(mode.transactional.then_some(savepoints));
@@ -236,7 +251,7 @@ impl AdvisoryLocks {
                 let mut held = HeldLock { txn, intent, count: 0, savepoints: None };
                 let mut state = self.0.lock();
                 held.add(*mode, state.savepoints);
-                state.clock.get_or_insert_with(|| node.clock.clone());
+                state.time.get_or_insert_with(|| (node.clock.clone(), Arc::clone(&node.timer)));
                 state.held.insert((key.clone(), mode.shared), held);
                 return Ok(true);
             }
@@ -310,7 +325,11 @@ impl AdvisoryLocks {
 
     /// Releases the locks that neither the session nor its transaction holds any more.
     pub(crate) async fn release_unused(&self) {
-        let mut unused = self.0.lock().remove_if(|it| it.count == 0 && it.savepoints.is_none());
+        let delay = self.0.lock().release_delay();
+        if let Some(delay) = delay {
+            delay.await;
+        }
+        let mut unused = self.0.lock().remove_if(HeldLock::is_unused);
         join_all(Vec::from_iter(unused.iter_mut().map(|held| held.txn.rollback()))).await;
         let releases = self.0.lock().releases.clone();
         if let Some(releases) = releases {
@@ -359,9 +378,16 @@ impl TxnDeadline for AdvisoryLocks {
     fn until(&self) -> Timestamp {
         let state = self.0.lock();
         state.held.values().map(|it| it.txn.expiration()).min().unwrap_or_else(|| {
-            let now = state.clock.as_ref().map_or(0, Clock::wall_nanos);
+            let now = state.time.as_ref().map_or(0, |(clock, _)| clock.wall_nanos());
             Timestamp::new(now.saturating_add(crdb_keys::nanos(UNLOCKED_DEADLINE)), 0)
         })
+    }
+
+    fn record_unknown_commit(&self, until: Timestamp) {
+        let mut state = self.0.lock();
+        if !state.held.is_empty() {
+            state.unknown_commit_nanos = state.unknown_commit_nanos.max(until.wall_nanos);
+        }
     }
 
     fn wait_for_extension(&self, at: Timestamp) -> BoxFuture<'_, bool> {

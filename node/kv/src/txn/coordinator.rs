@@ -387,6 +387,7 @@ impl Drop for CommitGuard<'_> {
             // An expired deadline may have been reset since the batch was sent.
             let until = after(deadline.max(now), client.max_offset());
             client.shared.unknown_commits.record(&self.txn.catalog, now, until);
+            self.txn.deadlines.record_unknown_commit(until);
         }
     }
 }

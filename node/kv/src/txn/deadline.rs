@@ -15,6 +15,9 @@ pub trait TxnDeadline: Send + Sync + 'static {
     /// Waits until the deadline reaches `at`, as long as an extension is still expected. Returns
     /// whether it did.
     fn wait_for_extension(&self, at: Timestamp) -> BoxFuture<'_, bool>;
+
+    /// Records that a commit with an unknown outcome may still take effect until this time.
+    fn record_unknown_commit(&self, _until: Timestamp) {}
 }
 
 /// All extensible deadlines of one transaction.
@@ -37,6 +40,13 @@ impl TxnDeadlines {
     /// Returns the earliest deadline, or `None` if there is none.
     pub(super) fn until(&self) -> Option<Timestamp> {
         self.0.iter().map(|deadline| deadline.until()).min()
+    }
+
+    /// See [`TxnDeadline::record_unknown_commit`].
+    pub(super) fn record_unknown_commit(&self, until: Timestamp) {
+        for deadline in &self.0 {
+            deadline.record_unknown_commit(until);
+        }
     }
 
     /// Waits until every deadline reaches `at`, and returns whether all did.

@@ -168,6 +168,20 @@ fn no_late_commit_passes_a_schema_change() {
 }
 
 #[test]
+fn no_late_commit_follows_the_release_of_an_advisory_lock() {
+    for release in ["SELECT pg_advisory_unlock(1)", "DISCARD ALL"] {
+        let fixture = Fixture::new(Version::V0_2);
+        let mut session = fixture.cluster.session(0);
+        block_on(rows(&mut session, "SELECT pg_advisory_lock(1)"));
+        fixture.link.lock().fault = Some(Fault::LateOnePhase);
+        assert_eq!(block_on(run(&mut session, INSERT)).unwrap_err().code.0, "40003");
+        let late = fixture.heal();
+        block_on(rows(&mut session, release));
+        assert_eq!(fixture.deliver(&late), "expired", "{release}");
+    }
+}
+
+#[test]
 fn a_change_of_another_table_does_not_wait_for_a_late_commit() {
     for version in [Version::SCALE, Version::V0_2] {
         let fixture = Fixture::new(version);
