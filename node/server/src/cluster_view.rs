@@ -229,6 +229,19 @@ impl ClusterView {
         down.map(|(id, _)| *id).collect()
     }
 
+    /// Whether at least as many live nodes are healthy as are slow, if `own` counts as slow.
+    pub(crate) fn has_enough_healthy_peers(
+        &self,
+        own: NodeId,
+        now: Timestamp,
+        mono: Duration,
+    ) -> bool {
+        let mut peers = self.stores(now, mono);
+        peers.retain(|it| it.node_id != own && it.status == StoreStatus::Live);
+        let healthy = peers.iter().filter(|it| !(it.slow || it.draining || it.decommissioning));
+        healthy.count() > peers.iter().filter(|it| it.slow).count()
+    }
+
     /// All stores, in the form that the allocator takes.
     pub fn stores(&self, now: Timestamp, mono: Duration) -> Vec<StoreInfo> {
         let dead_after = self.settings.get(TIME_UNTIL_STORE_DEAD);

@@ -188,3 +188,19 @@ fn replica_totals_reveal_under_replication_before_leaders_do() {
         0
     );
 }
+
+#[test]
+fn healthy_peers_must_be_as_many_as_the_slow_nodes() {
+    let has_enough = |slow: u32| {
+        let view = ClusterView::default();
+        for node_id in 1..=4 {
+            let one = descriptor(&format!("s{node_id}"), 1, "a:1");
+            view.update_descriptor(NodeDescriptor { node_id, ..one });
+            view.record_contact(NodeId(node_id), Duration::ZERO);
+            let slowness = Some(admin::Slowness { sheds: node_id <= slow, ..<_>::default() });
+            view.update_stats(StoreStats { node_id, slowness, ..StoreStats::default() });
+        }
+        view.has_enough_healthy_peers(NodeId(1), Timestamp::default(), Duration::ZERO)
+    };
+    assert_eq!([1, 2, 3, 4].map(has_enough), [true, true, false, false]);
+}

@@ -74,11 +74,13 @@ impl Member {
         let (node, process) = (self.node_id(), Arc::clone(&self.process));
         let (liveness, disk) = (Arc::clone(&self.liveness), Arc::clone(&self.disk));
         move || {
+            let has_peers =
+                || process.view.has_enough_healthy_peers(node, process.clock.now(), elapsed());
             process.lifecycle.is_serving()
                 && process.forming.settled.load(Ordering::Acquire)
                 && liveness.is_live(&process.clock)
                 && process.view.record(node).is_some_and(|own| own.membership == Membership::Active)
-                && !disk.is_unhealthy(elapsed(), process.limits())
+                && !disk.fails_readiness(elapsed(), process.limits(), has_peers)
                 && !process.drain.is_draining()
                 && !process.credentials.as_ref().is_some_and(|own| own.has_expired())
         }

@@ -3,7 +3,7 @@
 //! While a log write stalls, the store transfers its leases, or they expire and other nodes take
 //! them. A disk that stalls repeatedly would win them back each time. So after repeated stalls the
 //! store sheds its leases and accepts no replicas, and the node reports not ready, until the disk
-//! has been healthy for a while.
+//! has been healthy for a while. It stays ready between stalls if too few peers are healthy.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -138,8 +138,19 @@ impl DiskHealth {
     }
 
     /// Whether a write is stalled at `now`, or the disk is degraded.
-    pub(crate) fn is_unhealthy(&self, now: Duration, limits: &Limits) -> bool {
+    fn is_unhealthy(&self, now: Duration, limits: &Limits) -> bool {
         self.is_stalled(now, limits) || self.degraded.load(Ordering::Acquire)
+    }
+
+    /// Whether the node must report not ready. A degraded disk works between its stalls, so it
+    /// counts only if other nodes can take the clients.
+    pub(crate) fn fails_readiness(
+        &self,
+        now: Duration,
+        limits: &Limits,
+        has_peers: impl FnOnce() -> bool,
+    ) -> bool {
+        self.is_stalled(now, limits) || self.degraded.load(Ordering::Acquire) && has_peers()
     }
 
     /// Returns the evidence that the disk is unhealthy: the duration of its latest stall.
@@ -183,6 +194,8 @@ mod tests {
         assert_eq!(write(12_000, 14_000), None);
         assert_eq!(write(14_000, 14_010), None);
         assert!(unhealthy(14_010));
+        let fails = |peers| disk.fails_readiness(Duration::from_millis(14_010), &limits, || peers);
+        assert_eq!([true, false].map(fails), [true, false]);
         assert_eq!(stall(14_010).map(|it| it.own_millis), Some(2_000));
         assert_eq!(write(43_900, 43_910), None);
         assert_eq!(write(44_100, 44_110), Some(false));
