@@ -18,19 +18,33 @@ use crdb_workload::target::Target;
 use crdb_workload::workload::Workload as _;
 use crdb_workload::workloads::constraints::Constraints;
 
-/// The limits on pages, which the test of constraints does not draw. Its audit reads every table
-/// once for each index in one transaction, which a slow machine cannot finish at a row a request.
-const PAGES: [&str; 5] = [
+/// The limits on pages, which only the test of statement sizes draws. The other workloads read
+/// whole tables in contended transactions, which a slow machine cannot commit at a row a request.
+const PAGES: [&str; 10] = [
     "sql.backfill_rows=",
+    "sql.lock_rows=",
+    "sql.lookup_bytes=",
+    "sql.lookup_keys=",
     "sql.scan_bytes=",
     "sql.scan_rows=",
+    "storage.conflicting_intents=",
+    "storage.program_work=",
     "storage.response_bytes=",
     "storage.scan_keys=",
 ];
 
+/// Draws the limits of `seed` but [`PAGES`], and adds `page`.
+fn limits_with_page(seed: u64, page: &str) -> Result<Option<String>> {
+    let drawn = random_limits(&binary()?, seed)?.unwrap_or_default();
+    let is_drawn =
+        |limit: &&str| !limit.is_empty() && !PAGES.iter().any(|it| limit.starts_with(it));
+    Ok(Some(Vec::from_iter(drawn.split(',').filter(is_drawn).chain([page])).join(",")))
+}
+
 /// Starts three nodes, or four with `spare`, with adjustable clocks and limits drawn from `seed`.
 async fn start_with_test_clocks(seed: u64, spare: bool) -> Result<Cluster> {
-    let (limits, spares) = (random_limits(&binary()?, seed)?, spare.into());
+    // A scan takes several requests, so that faults fall between them.
+    let (limits, spares) = (limits_with_page(seed, "storage.scan_keys=64")?, spare.into());
     let options = ClusterOptions {
         test_clock: true,
         disk_faults: true,
@@ -114,12 +128,8 @@ async fn statements_of_all_sizes_match_the_model() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn indexes_and_constraints_hold_across_schema_changes() -> Result<()> {
     let seed = crdb_testkit::seed();
-    let drawn = random_limits(&binary()?, seed)?.unwrap_or_default();
-    let is_drawn =
-        |limit: &&str| !limit.is_empty() && !PAGES.iter().any(|it| limit.starts_with(it));
     // A backfill takes several transactions, so that writes fall between them.
-    let limits = drawn.split(',').filter(is_drawn).chain(["sql.backfill_rows=32"]);
-    let limits = Some(limits.collect::<Vec<_>>().join(","));
+    let limits = limits_with_page(seed, "sql.backfill_rows=32")?;
     let options = ClusterOptions { limits, ..ClusterOptions::default() };
     let mut target = Target::Cluster(Cluster::start(&options).await?);
     // The seed decides which level meets which faults.
