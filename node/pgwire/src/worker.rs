@@ -14,7 +14,7 @@ use crdb_sql::{Effect, ExecResult, Prepared, Session, SqlError, TransactionStatu
 use foldhash::fast::RandomState;
 use tokio::io::AsyncWrite;
 
-use crate::frame::{FrameError, Message};
+use crate::frame::Message;
 use crate::inbox::{Inbox, Received};
 use crate::interrupt::{Interrupts, WorkerError, WorkerResult};
 use crate::latency::Latencies;
@@ -49,6 +49,20 @@ pub(crate) struct Worker<'a, W> {
     pub(crate) result_offset: Option<usize>,
 }
 
+/// Whether a message belongs to the extended protocol, so that a Sync must follow.
+fn begins_batch(message: &Message) -> bool {
+    use Message as M;
+    matches!(
+        message,
+        M::Parse { .. }
+            | M::Bind(_)
+            | M::Describe { .. }
+            | M::Execute { .. }
+            | M::Close { .. }
+            | M::Flush
+    )
+}
+
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     pub(crate) async fn run(&mut self, inbox: &Inbox) -> WorkerResult {
         let end = match self.serve(inbox).await {
@@ -67,18 +81,14 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     async fn serve(&mut self, inbox: &Inbox) -> WorkerResult {
         self.flush().await?;
         loop {
-            let received = self.next(inbox).await?;
-            // A pipeline of short statements never blocks, so yield to other tasks here.
-            tokio::task::consume_budget().await;
-            let last = received.kind == b'E' && received.before_sync;
-            match self.message(received.kind, received.message, last, inbox).await {
+            match self.handle_messages(inbox).await {
                 Err(WorkerError::Sql(error)) => {
                     self.send_error(&error).await;
                     self.skipping = true;
                     // The client may be waiting for the error after a Flush, which is skipped too.
                     self.flush().await?;
                 }
-                step => step?,
+                end => return end,
             }
         }
     }
@@ -174,71 +184,62 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         self.interrupts.check(committed)
     }
 
-    /// Handles one message. `last` is set if a Sync follows it.
-    async fn message(
-        &mut self,
-        kind: u8,
-        message: Result<Message, FrameError>,
-        last: bool,
-        inbox: &Inbox,
-    ) -> WorkerResult {
-        let message = match message {
-            Err(error) if !error.is_recoverable() => {
-                return Err(WorkerError::Fatal(Fatal(frame_error(&error))));
-            }
-            Err(_) if self.skipping => return Ok(()),
-            Err(error) => {
-                let error = frame_error(&error);
-                if kind == b'Q' {
-                    self.send_error(&error).await;
-                    return self.ready_for_query().await;
+    /// Handles messages until one fails. The loop is in here because this future is large, and each
+    /// call copies it.
+    async fn handle_messages(&mut self, inbox: &Inbox) -> WorkerResult {
+        loop {
+            let Received { kind, message, before_sync } = self.next(inbox).await?;
+            // A pipeline of short statements never blocks, so yield to other tasks here.
+            tokio::task::consume_budget().await;
+            let message = match message {
+                Err(error) if !error.is_recoverable() => {
+                    return Err(WorkerError::Fatal(Fatal(frame_error(&error))));
                 }
-                return Err(WorkerError::Sql(error));
-            }
-            Ok(message) => message,
-        };
-        match message {
-            Message::Terminate => return Err(WorkerError::Disconnected),
-            Message::Sync => {
-                match self.finish().await {
-                    Err(WorkerError::Sql(error)) => self.send_error(&error).await,
-                    finished => finished?,
+                Err(_) if self.skipping => continue,
+                Err(error) if kind == b'Q' => {
+                    self.send_error(&frame_error(&error)).await;
+                    self.ready_for_query().await?;
+                    continue;
                 }
-                return self.ready_for_query().await;
+                Err(error) => return Err(WorkerError::Sql(frame_error(&error))),
+                Ok(message) => message,
+            };
+            self.in_batch |= !self.skipping && begins_batch(&message);
+            match message {
+                Message::Terminate => return Err(WorkerError::Disconnected),
+                Message::Sync => {
+                    match self.finish().await {
+                        Err(WorkerError::Sql(error)) => self.send_error(&error).await,
+                        finished => finished?,
+                    }
+                    self.ready_for_query().await?;
+                }
+                _ if self.skipping => {}
+                Message::Query(text) => self.simple_query(&text, inbox).await?,
+                Message::Password => {
+                    return Err(WorkerError::Fatal(Fatal::new(
+                        "08P01",
+                        "unexpected password message: none was requested",
+                    )));
+                }
+                Message::FunctionCall => {
+                    self.send_error(&SqlError::unsupported("the function call protocol")).await;
+                    self.ready_for_query().await?;
+                }
+                // A client keeps sending after its COPY has failed. The protocol says to drop that
+                // data.
+                Message::CopyData(_) | Message::CopyDone | Message::CopyFail(_) => {}
+                Message::Parse { name, query, types } => {
+                    Box::pin(self.parse(name, &query, &types)).await?;
+                }
+                Message::Bind(bind) => self.bind(bind).await?,
+                Message::Describe { target, name } => self.describe(target, &name).await?,
+                Message::Execute { portal, max_rows } => {
+                    self.execute(&portal, max_rows, before_sync, inbox).await?;
+                }
+                Message::Close { target, name } => self.close(target, &name),
+                Message::Flush => self.flush().await?,
             }
-            _ if self.skipping => return Ok(()),
-            Message::Query(text) => return self.simple_query(&text, inbox).await,
-            Message::Password => {
-                return Err(WorkerError::Fatal(Fatal::new(
-                    "08P01",
-                    "unexpected password message: none was requested",
-                )));
-            }
-            Message::FunctionCall => {
-                let error = SqlError::unsupported("the function call protocol");
-                self.send_error(&error).await;
-                return self.ready_for_query().await;
-            }
-            // A client keeps sending after its COPY has failed. The protocol says to drop that
-            // data.
-            Message::CopyData(_) | Message::CopyDone | Message::CopyFail(_) => return Ok(()),
-            _ => {}
-        }
-        self.in_batch = true;
-        match message {
-            Message::Parse { name, query, types } => {
-                Box::pin(self.parse(name, &query, &types)).await
-            }
-            Message::Bind(bind) => self.bind(bind).await,
-            Message::Describe { target, name } => self.describe(target, &name).await,
-            Message::Execute { portal, max_rows } => {
-                self.execute(&portal, max_rows, last, inbox).await
-            }
-            Message::Close { target, name } => {
-                self.close(target, &name);
-                Ok(())
-            }
-            _ => self.flush().await,
         }
     }
 
