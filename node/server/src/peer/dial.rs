@@ -80,7 +80,7 @@ impl PeerDialer {
         self.failures.subscribe()
     }
 
-    fn record_failure(&self, address: &str, error: String) -> String {
+    pub(super) fn record_failure(&self, address: &str, error: String) -> String {
         drop(self.failures.send(address.to_owned()));
         error
     }

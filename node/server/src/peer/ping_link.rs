@@ -2,10 +2,11 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crdb_keys::NodeId;
-use crdb_liveness::HealthMonitor;
-use crdb_proto::peer::{Ping, StreamKind};
+use crdb_liveness::{HealthMonitor, PING_INTERVAL};
+use crdb_proto::peer::{Ping, Pong, StreamKind};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::debug;
@@ -59,9 +60,15 @@ impl PingLink {
         let mut reader = writer.connect(stream, self.dialer.limits());
         let (mut drain, mut outdated) = (std::pin::pin!(writer.drain()), Box::pin(self.outdated()));
         let generation = self.dialer.certificate_generation();
+        // The send time of the newest answered ping.
+        let mut answered = elapsed();
         while generation == self.dialer.certificate_generation() {
             tokio::select! {
-                pong = reader.next() => monitor.lock().on_pong(elapsed(), self.peer, pong?),
+                pong = reader.next() => {
+                    let pong: Pong = pong?;
+                    answered = Duration::from_millis(pong.sent_millis);
+                    monitor.lock().on_pong(elapsed(), self.peer, pong);
+                }
                 changed = pings.changed() => {
                     changed.map_err(io::Error::other)?;
                     if writer.has_room() {
@@ -69,7 +76,14 @@ impl PingLink {
                     }
                 }
                 error = &mut drain => return Err(error),
-                reason = &mut outdated => return Err(io::Error::other(reason)),
+                reason = &mut outdated => {
+                    // If the link is too slow for a handshake, only this stream can still show it.
+                    let fast = PING_INTERVAL + self.dialer.limits().connect_timeout / 2;
+                    if elapsed().saturating_sub(answered) < fast {
+                        return Err(io::Error::other(reason));
+                    }
+                    outdated.set(self.outdated());
+                }
             }
         }
         Ok(())
@@ -92,5 +106,32 @@ impl PingLink {
                 failures = dialer.failures();
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::Limits;
+    use crate::net::stream::pair;
+    use crate::peer::tests::{FixedAddress, identity};
+
+    #[tokio::test]
+    async fn a_stream_with_late_pongs_stays_open_although_new_connections_fail() {
+        // Nothing accepts connections here, so each handshake times out.
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let link = PingLink {
+            peer: NodeId(2),
+            own: identity(1),
+            book: Arc::new(FixedAddress(address.clone())),
+            dialer: PeerDialer::new(&Limits::default(), None),
+        };
+        let monitor = Mutex::new(HealthMonitor::new(NodeId(1), crdb_liveness::Limits::default()));
+        let ((near, _far), (_sender, mut pings)) =
+            (pair(None).await, watch::channel(Ping::default()));
+        let failure = async { link.dialer.record_failure(&address, String::new()) };
+        let (ended, _) = tokio::join!(link.pump(near, &mut pings, &monitor), failure);
+        assert_eq!(ended.unwrap_err().to_string(), "nothing received from the peer for 4s");
     }
 }

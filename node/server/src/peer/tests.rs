@@ -192,7 +192,7 @@ impl PeerHandler for RecordingHandler {
     }
 }
 
-fn identity(node: u32) -> Identity {
+pub(super) fn identity(node: u32) -> Identity {
     Identity {
         cluster_id: "c".into(),
         node_id: NodeId(node),
@@ -214,7 +214,7 @@ fn handler(node: u32, silent: bool) -> Arc<RecordingHandler> {
     })
 }
 
-struct FixedAddress(String);
+pub(super) struct FixedAddress(pub(super) String);
 
 impl AddressBook for FixedAddress {
     fn peer_address(&self, _: NodeId) -> Option<PeerAddress> {
