@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use crate::access::{cluster, code, must};
 use crate::harness::{Cluster, block_on, interleave, run};
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, r INT NOT NULL DEFAULT 0, v INT)";
@@ -292,4 +293,13 @@ fn a_change_of_one_of_a_hundred_partitions_touches_only_its_spans() {
     }
     let too_many = block_on(run(&mut admin, &format!("ALTER TABLE t {}", many_partitions(410))));
     assert_eq!(too_many.err().map(|error| error.code), Some(SqlState::PROGRAM_LIMIT));
+}
+
+#[test]
+fn a_generated_key_that_its_column_rounds_is_checked_in_all_partitions() {
+    let (_cluster, mut root) = cluster();
+    let setup = "CREATE TABLE f (id FLOAT4 PRIMARY KEY DEFAULT unique_rowid(), r TEXT)
+        PARTITION BY LIST (r) (PARTITION x VALUES IN ('a', 'b')); INSERT INTO f (r) VALUES ('a')";
+    must(&mut root, setup);
+    assert_eq!(code(&mut root, "INSERT INTO f (r) VALUES ('b')"), "23505");
 }

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use crdb_keys::Key;
-use crdb_value::{Datum, Result, Row};
+use crdb_value::{Datum, Result, Row, SqlType};
 
 use super::cascade::relieve_queue;
 use super::conflict::{WrittenKeys, resolve_conflicts};
@@ -181,11 +181,18 @@ async fn insert_input(
 /// Whether a key column gets a freshly generated unique value, so that the key cannot exist yet.
 fn has_generated_key(plan: &InsertPlan) -> bool {
     let generated = |column: usize| {
-        let default = plan.table.columns.get(column).and_then(|c| c.default.as_deref());
+        let exact = plan.table.columns.get(column).filter(|c| keeps_ids_distinct(c.spec.ty));
+        let default = exact.and_then(|c| c.default.as_deref());
         matches!(default, Some("unique_rowid()" | "gen_random_uuid()"))
             && plan.sources.get(column).is_none_or(Option::is_none)
     };
     plan.table.declared_key().iter().any(|k| generated(k.column))
+}
+
+/// Whether a type stores a generated id without rounding or truncating it.
+fn keeps_ids_distinct(ty: SqlType) -> bool {
+    use SqlType as S;
+    matches!(ty, S::Int8 | S::Numeric | S::Uuid) || ty.is_string() && ty != S::QChar
 }
 
 async fn insert_new(
