@@ -32,10 +32,6 @@ use crate::node::SqlNode;
 use crate::plan::AdvisoryMode;
 use crate::timer::Timer;
 
-/// The distance of a transaction's deadline once its session has released all locks. It is finite,
-/// since schema changes wait for the deadline of a commit with an unknown outcome.
-const UNLOCKED_DEADLINE: Duration = Duration::from_secs(30);
-
 /// A request for a lock.
 #[derive(Clone)]
 pub(crate) struct LockRequest {
@@ -64,6 +60,8 @@ struct State {
     releases: Option<PendingReleases>,
     /// The node's clock and timer, from the first lock in `held` on.
     time: Option<(Clock, Arc<dyn Timer>)>,
+    /// The limit `advisory_unlocked_deadline`, set together with `time`.
+    unlocked_deadline: Duration,
     /// The wall time until which a commit under these locks may still take effect.
     unknown_commit_nanos: u64,
 }
@@ -252,6 +250,7 @@ impl AdvisoryLocks {
                 let mut state = self.0.lock();
                 held.add(*mode, state.savepoints);
                 state.time.get_or_insert_with(|| (node.clock.clone(), Arc::clone(&node.timer)));
+                state.unlocked_deadline = node.limits.advisory_unlocked_deadline;
                 state.held.insert((key.clone(), mode.shared), held);
                 return Ok(true);
             }
@@ -379,7 +378,7 @@ impl TxnDeadline for AdvisoryLocks {
         let state = self.0.lock();
         state.held.values().map(|it| it.txn.expiration()).min().unwrap_or_else(|| {
             let now = state.time.as_ref().map_or(0, |(clock, _)| clock.wall_nanos());
-            Timestamp::new(now.saturating_add(crdb_keys::nanos(UNLOCKED_DEADLINE)), 0)
+            Timestamp::new(now.saturating_add(crdb_keys::nanos(state.unlocked_deadline)), 0)
         })
     }
 

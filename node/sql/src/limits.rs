@@ -218,6 +218,9 @@ crdb_settings::limits! {
         /// The maximum number of advisory locks that a session holds, not counting exclusive locks
         /// of its transaction; more fails with 54000.
         pub advisory_locks: usize = 1024, min 1024;
+        /// The time left for a commit once its session has released all advisory locks. It is
+        /// finite, since schema changes wait for the deadline of a commit with an unknown outcome.
+        pub advisory_unlocked_deadline: Duration = Duration::from_secs(30), min Duration::from_secs(10);
 
         /// The number of rows that one batch copies to a new primary key.
         pub rekey_rows: u64 = 4000, min 1;
