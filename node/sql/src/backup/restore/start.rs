@@ -193,7 +193,8 @@ impl SqlNode {
         let may_divide = self.settings.get(CLUSTER_VERSION) >= Version::V0_2;
         let part_bytes = if may_divide { self.limits.catalog_part_bytes } else { usize::MAX };
         change.writes.extend(plan.writes(job.id, part_bytes));
-        notices.extend(assignment.view_warnings(catalog, target));
+        // These come first, so that the limit drops others.
+        notices.splice(..0, assignment.view_warnings(catalog, target));
         if let Some(more @ 1..) = notices.len().checked_sub(self.limits.restore_notices) {
             notices.truncate(self.limits.restore_notices);
             notices.push(format!("{more} more notices are left out"));
