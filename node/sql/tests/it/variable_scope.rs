@@ -40,6 +40,8 @@ fn variables_last_as_long_as_in_postgresql() {
         ("SET ROLE bob; SET a.b = 1; SELECT 1 / 0", "22012", "root 0"),
         ("SET a.b = 1; COMMIT; SET a.b = 2; TABLE missing", "42P01", "root 1"),
         ("SET TRANSACTION READ ONLY; DROP TABLE t", "25006", "root 0"),
+        (r#"SET "a.B" = 1; SET LOCAL "A".b = 2; SHOW "A.B""#, "2", "root 1"),
+        (r#"SET "Role" = bob"#, "", "bob 0"),
         ("SET a.b = true", "", "root true"),
         ("SET a.b = 1; ROLLBACK", "", "root 0"),
         ("SET a.b = 1; BEGIN; ROLLBACK", "", "root 0"),

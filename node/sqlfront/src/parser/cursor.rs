@@ -326,14 +326,15 @@ impl<'a> Cursor<'a> {
             .map_err(|error| library_error::translate(self.source, &error, &self.parser))
     }
 
-    /// Parses a dotted variable or setting name, lower case.
+    /// Parses a dotted variable or setting name. As in PostgreSQL, even quoted parts become lower
+    /// case.
     pub(crate) fn dotted_name(&mut self) -> Result<String> {
         let mut name = self.any_ident()?.value;
         while self.eat(&Token::Period) {
             name.push('.');
             name.push_str(&self.any_ident()?.value);
         }
-        Ok(name)
+        Ok(name.to_ascii_lowercase())
     }
 
     /// Parses any word, reserved or not.

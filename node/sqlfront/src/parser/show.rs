@@ -19,7 +19,9 @@ pub(super) fn show(cursor: &mut Cursor<'_>) -> Result<Statement> {
 
 fn show_body(cursor: &mut Cursor<'_>) -> Result<Show> {
     let pos = cursor.pos();
-    let Some(head) = cursor.peek_word() else { return cursor.syntax_here() };
+    let Some(head) = cursor.peek_word() else {
+        return Ok(Show::Variable { name: cursor.dotted_name()?, pos });
+    };
     match head.as_str() {
         "DATABASES" => {
             cursor.next();
