@@ -286,10 +286,15 @@ impl Session {
     pub async fn revalidate(&mut self, prepared: &Prepared, cancel: &CancelFlag) -> Result<()> {
         let _listed = self.register_statement(text_of(prepared), true);
         self.set_transaction_time(self.txn.as_ref().map(|open| open.micros));
-        match self.plan_of(prepared, cancel, self.txn_as_of()).await {
+        if self.audit.has_recorded() {
+            self.wait_for_audit_log(cancel).await?;
+        }
+        let as_of = self.txn_as_of();
+        let planned = self.current_plan(prepared, cancel, as_of).await;
+        match planned.and_then(|(snapshot, plan)| self.check_plan(&snapshot, &plan, as_of)) {
             // The execution meets the conflict again, and can retry.
             Err(error) if is_retryable(&error) => Ok(()),
-            planned => planned.map(drop),
+            checked => checked.inspect_err(|error| self.audit_refusal(error)),
         }
     }
 

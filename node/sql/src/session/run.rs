@@ -230,13 +230,25 @@ impl Session {
 
     /// Returns the plan to run, after checking the privileges that it needs. Every execution of a
     /// plan comes through here, whichever session made it.
-    pub(super) async fn plan_of(
+    async fn plan_of(
         &mut self,
         prepared: &Prepared,
         cancel: &CancelFlag,
         as_of: Option<AsOf>,
     ) -> Result<(Arc<Snapshot>, Arc<CachedPlan>)> {
         let (snapshot, plan) = self.current_plan(prepared, cancel, as_of).await?;
+        self.check_plan(&snapshot, &plan, as_of)?;
+        self.audit_accesses(&snapshot, &plan.tables);
+        Ok((snapshot, plan))
+    }
+
+    /// Checks the privileges that a plan needs.
+    pub(super) fn check_plan(
+        &self,
+        snapshot: &Snapshot,
+        plan: &CachedPlan,
+        as_of: Option<AsOf>,
+    ) -> Result<()> {
         let (env, needs) = (&self.info.env, &plan.tables.needs);
         match as_of {
             Some(_) => needs.check_historical(&env.rights, &snapshot.data())?,
@@ -250,13 +262,12 @@ impl Session {
                 table.name
             )));
         }
-        self.audit_accesses(&snapshot, &plan.tables);
-        Ok((snapshot, plan))
+        Ok(())
     }
 
     /// Pins the current or historical catalog, and plans the statement again if its plan is for
     /// another version or for other policies.
-    async fn current_plan(
+    pub(super) async fn current_plan(
         &mut self,
         prepared: &Prepared,
         cancel: &CancelFlag,

@@ -1,5 +1,8 @@
 //! The records of the audit log.
 
+use std::sync::Arc;
+
+use crdb_sql::CancelFlag;
 use crdb_value::Json;
 use expect_test::expect;
 
@@ -188,4 +191,19 @@ fn an_uncommitted_change_hides_no_access_and_is_recorded() {
             }
         }
     }
+}
+
+#[test]
+fn a_revalidation_records_its_refusal_and_no_access() {
+    let (cluster, mut root) = cluster();
+    let (mut alice, flag) = (cluster.login(1, "alice", ""), CancelFlag::new());
+    let parsed = Arc::new(crdb_sqlfront::parse("TABLE t").unwrap().remove(0));
+    let prepared = block_on(alice.prepare(&parsed, &[])).unwrap();
+    must(&mut root, "ALTER TABLE t AUDIT SET READ WRITE");
+    drop(records(&cluster));
+    block_on(alice.revalidate(&prepared, &flag)).unwrap();
+    assert_eq!(records(&cluster), "");
+    must(&mut root, "REVOKE readers FROM alice");
+    assert!(block_on(alice.revalidate(&prepared, &flag)).is_err());
+    assert_eq!(records(&cluster).matches("statement_denied").count(), 1);
 }
