@@ -24,10 +24,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use crdb_keys::{Key, Span, layout};
 use crdb_value::Datum;
-use crdb_value::names::quote_ident;
+use crdb_value::names::{quote_ident, quote_literal};
 use prost::{Enumeration, Message};
 
-use super::{KeyColumn, TableDesc};
+use super::{EnumDesc, KeyColumn, TableDesc};
 use crate::encoding::encode_key_datum;
 
 /// The partitions of a table. Empty if the table is not partitioned.
@@ -128,6 +128,32 @@ impl Partition {
 }
 
 impl Partitioning {
+    /// Returns the partitions of `table` with the labels that an enum has now.
+    pub(crate) fn with_labels(table: &TableDesc, ty: &EnumDesc) -> Self {
+        let mut partitioning = table.primary.partitioning.clone();
+        for (at, part) in table.primary.key.iter().enumerate() {
+            if !table.columns.get(part.column).is_some_and(|it| ty.is_used_by(it.spec.ty)) {
+                continue;
+            }
+            let labels = BTreeMap::from_iter(ty.datums().filter_map(|value| {
+                let Datum::Enum(_, key) = &value else { return None };
+                let mut encoded = Vec::new();
+                encode_key_datum(&mut encoded, &value, part.descending);
+                Some((Bytes::from(encoded), ty.label(key)?))
+            }));
+            for partition in &mut partitioning.partitions {
+                let Some(at) = at.checked_sub(partition.first_column as usize) else { continue };
+                for tuple in &mut partition.tuples {
+                    let label = tuple.constants.get(at).and_then(|it| labels.get(it));
+                    if let Some((text, label)) = tuple.texts.get_mut(at).zip(label) {
+                        *text = quote_literal(label);
+                    }
+                }
+            }
+        }
+        partitioning
+    }
+
     /// Finds a partition by id.
     pub(crate) fn get(&self, id: u32) -> Option<&Partition> {
         self.partitions.iter().find(|partition| partition.id == id)

@@ -7,7 +7,9 @@ use crdb_value::{Result, SqlError, TypeSpec};
 
 use super::table_edits::TableEdits;
 use crate::analyze::{named_enums, with_renamed_labels, with_renamed_types};
-use crate::catalog::{CatalogData, ColumnDesc, EnumDesc, TableDesc, dependents_error};
+use crate::catalog::{
+    CatalogData, ColumnDesc, EnumDesc, Partitioning, TableDesc, dependents_error,
+};
 use crate::context::SessionInfo;
 
 /// Lists the stored expressions of a table, each with the type of the column that it fills.
@@ -86,10 +88,14 @@ impl<'a> TableEdits<'a> {
         Ok(())
     }
 
-    /// Gives the literals in stored expressions the labels of `new`.
+    /// Gives the literals in stored expressions and partitions the labels of `new`.
     pub(super) fn follow_labels(&mut self, info: &SessionInfo, new: &EnumDesc) -> Result<()> {
         let snapshot = self.snapshot;
         self.tables_using(new).into_iter().try_for_each(|table| {
+            let partitioning = Partitioning::with_labels(table, new);
+            if partitioning != table.primary.partitioning {
+                self.edit(table).primary.partitioning = partitioning;
+            }
             self.rewrite_expressions(table, |sql, spec| {
                 with_renamed_labels(info, snapshot, (table, sql, spec), new)
             })
