@@ -261,6 +261,20 @@ impl<'a> Binder<'a> {
                 (ReferenceKind::Labels, ty.oid(), all.items.iter().map(key).collect())
             }
             (_, Some(ty)) => (ReferenceKind::Label, ty.oid(), vec![key(value)]),
+            (Datum::Array(all), _) if ty == SqlType::Array(&SqlType::Regclass) => {
+                // No binding has this position, so the new nodes are not bound again.
+                let pos = ast::Pos(0);
+                let item = |value: &Datum| {
+                    let Datum::Oid(oid) = value else {
+                        return ast::Expr::Literal(ast::Literal::Null, pos);
+                    };
+                    // Only virtual tables have no reference, and their OIDs are fixed.
+                    let number = ast::Expr::Literal(ast::Literal::String(oid.to_string()), pos);
+                    self.literal(SqlType::Regclass, value, pos).unwrap_or(number)
+                };
+                let items = ast::Expr::Array(all.items.iter().map(item).collect(), pos);
+                return Some(cast(items, ("regclass", 1), pos));
+            }
             (Datum::Oid(oid), _) => {
                 self.catalog.object(Object::Relation((*oid).into()))?;
                 (ReferenceKind::Regclass, *oid, Vec::new())
@@ -316,6 +330,12 @@ impl<'a> Binder<'a> {
     }
 }
 
+fn cast(e: ast::Expr, (name, array_depth): (&str, u8), pos: ast::Pos) -> ast::Expr {
+    let name = ObjectName::unqualified(Ident::synthetic(name));
+    let ty = ast::TypeName { name, modifiers: ast::TypeModifiers::None, array_depth, pos };
+    ast::Expr::Cast { expr: Box::new(e), ty, pos }
+}
+
 impl Visitor for Binder<'_> {
     fn expr(&mut self, e: &mut ast::Expr) {
         match e {
@@ -323,15 +343,7 @@ impl Visitor for Binder<'_> {
             ast::Expr::Literal(ast::Literal::Bytes(bytes), pos) => {
                 let text = Datum::Bytes(bytes.as_slice().into());
                 let text = text.to_text(SqlType::Bytea, &FormatSettings::default());
-                let (pos, name) = (*pos, ObjectName::unqualified(Ident::synthetic("bytea")));
-                let expr = Box::new(ast::Expr::Literal(ast::Literal::String(text), pos));
-                let ty = ast::TypeName {
-                    name,
-                    modifiers: ast::TypeModifiers::None,
-                    array_depth: 0,
-                    pos,
-                };
-                *e = ast::Expr::Cast { expr, ty, pos };
+                *e = cast(ast::Expr::Literal(ast::Literal::String(text), *pos), ("bytea", 0), *pos);
             }
             ast::Expr::Literal(_, pos) => {
                 let value = self.bindings.values.get(pos);

@@ -17,7 +17,7 @@ use super::index::parse_stored;
 use super::names::{display_name, object_name};
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Place, table_scope};
-use super::types::{built_in_type, common_type, type_spec};
+use super::types::{built_in_type, common_type, has_session_input, type_spec};
 use crate::catalog::{CatalogData, EnumDesc, Resolved, SearchPath, TableDesc};
 use crate::context::SessionInfo;
 use crate::expr::FuncRef;
@@ -190,9 +190,9 @@ impl Analyzer<'_> {
         Ok(spec)
     }
 
-    /// Analyzes `ARRAY[...]` in a cast to an array of the enum `elem`. As in PostgreSQL, each item
-    /// is cast, so that a literal is bound to its value.
-    pub(super) fn enum_array(&mut self, items: Vec<Typed>, elem: SqlType) -> Result<Raw> {
+    /// Analyzes `ARRAY[...]` in a cast to an array of `elem`. As in PostgreSQL, each item is cast,
+    /// so that a literal is bound to its value.
+    pub(super) fn cast_items(&mut self, items: Vec<Typed>, elem: SqlType) -> Result<Raw> {
         let cast = |item| self.coerce(item, TypeSpec::plain(elem), CastContext::Explicit);
         Ok(Raw::Array { elem, items: items.into_iter().map(cast).collect::<Result<_>>()? })
     }
@@ -211,7 +211,7 @@ impl Analyzer<'_> {
         }
         if let Some(bindings) = &mut self.bindings
             && self.home.is_none()
-            && (to == SqlType::Regclass || to.category() == Category::DateTime)
+            && has_session_input(to)
         {
             bindings.add_value(text, to, Datum::decode_text(to, text, &self.info.env.format)?);
         }

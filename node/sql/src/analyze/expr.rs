@@ -8,7 +8,7 @@ use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, 
 use super::Analyzer;
 use super::raw::{Raw, Typed, lower};
 use super::scope::{Clause, Scope};
-use super::types::common_type;
+use super::types::{common_type, has_session_input};
 use crate::expr::{CmpOp, FuncRef, srf_not_allowed};
 use crate::func::syntax::{BIT_NOT, ILIKE, LIKE, SIMILAR, negation};
 use crate::func::{BinaryFn, op};
@@ -186,12 +186,18 @@ impl Analyzer<'_> {
             return Ok(Typed::new(Raw::Const(Datum::Interval(interval)), SqlType::Interval));
         }
         let spec = self.cast_type(ty)?;
-        if let (ast::Expr::Array(items, _), SqlType::Array(elem @ SqlType::Enum(_))) = (e, spec.ty)
-        {
-            let items = self.exprs(scope, items, clause)?;
-            return Ok(Typed { expr: self.enum_array(items, *elem)?, spec });
-        }
-        let typed = self.expr(scope, e, clause)?;
+        let is_string =
+            |e: &ast::Expr| matches!(e, ast::Expr::Literal(Literal::String(_) | Literal::Null, _));
+        let typed = match (e, spec.ty) {
+            (ast::Expr::Array(items, _), SqlType::Array(elem))
+                if matches!(elem, SqlType::Enum(_))
+                    || has_session_input(*elem) && items.iter().all(is_string) =>
+            {
+                let items = self.exprs(scope, items, clause)?;
+                Typed::new(self.cast_items(items, *elem)?, spec.ty)
+            }
+            _ => self.expr(scope, e, clause)?,
+        };
         Ok(Typed { expr: self.coerce(typed, spec, CastContext::Explicit)?, spec })
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crdb_keys::Span;
 use crdb_settings::Dialect;
 use crdb_sqlfront::ast;
-use crdb_value::{Result, SqlError, SqlState, SqlType};
+use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
 use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
 use super::Analyzer;
@@ -62,10 +62,18 @@ pub(super) fn parse_stored(text: &str) -> Result<ast::Expr> {
     })
 }
 
-/// Returns the constant that a `timestamptz` literal stands for in `env`, if `e` is such a literal.
+/// Returns the constant that `e` stands for in `env`, if it is a literal of `timestamptz`, or of an
+/// array of fixed dates or times.
 fn literal_time(e: &Raw, env: &Env) -> Option<Raw> {
     let Raw::Cast { expr, from: SqlType::Unknown, to, .. } = e else { return None };
-    (matches!(**expr, Raw::Const(_)) && to.ty == SqlType::TimestampTz).then_some(())?;
+    let Raw::Const(value) = &**expr else { return None };
+    let text = value.as_str()?.to_ascii_lowercase();
+    let is_relative = ["now", "today", "tomorrow", "yesterday"].iter().any(|it| text.contains(it));
+    let is_time = match to.ty {
+        SqlType::Array(elem) => elem.category() == Category::DateTime && !is_relative,
+        ty => ty == SqlType::TimestampTz,
+    };
+    is_time.then_some(())?;
     let ctx = EvalCtx { env, params: &[], outer: &[], slots: &[] };
     lower(e.clone()).and_then(|e| e.eval(&ctx, &[])).ok().map(Raw::Const)
 }

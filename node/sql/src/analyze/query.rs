@@ -2,12 +2,12 @@
 
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
-use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::raw::{Raw, Typed, lower_all};
 use super::scope::{Clause, Relation, Scope};
-use super::types::common_type;
+use super::types::{common_type, has_session_input};
 use crate::catalog::acl::UPDATE;
 use crate::expr::Expr;
 use crate::plan::{Column, Plan, SetKind};
@@ -52,6 +52,25 @@ fn is_param_column(plan: &Plan, column: usize) -> bool {
             is_param_column(input, column)
         }
         _ => false,
+    }
+}
+
+/// Returns the constants that an output column consists of, if its plan shows them.
+fn column_constants(plan: &Plan, column: usize) -> Option<Vec<Datum>> {
+    let constant = |row: &Vec<Expr>| match row.get(column) {
+        Some(Expr::Const(value)) => Some(value.clone()),
+        _ => None,
+    };
+    match plan {
+        Plan::Project { input, exprs } => match exprs.get(column)? {
+            Expr::Column(at) => column_constants(input, *at),
+            _ => Some(vec![constant(exprs)?]),
+        },
+        Plan::Values(rows) => rows.iter().map(constant).collect(),
+        Plan::Limit { input, .. } | Plan::Sort { input, .. } | Plan::Distinct { input, .. } => {
+            column_constants(input, column)
+        }
+        _ => None,
     }
 }
 
@@ -239,6 +258,9 @@ impl Analyzer<'_> {
         let columns = std::mem::take(&mut relation.columns);
         let mut exprs = Vec::new();
         for (i, (column, ty)) in columns.iter().zip(types).enumerate() {
+            if column.ty == SqlType::Unknown {
+                self.bind_column(&relation.plan, i, *ty)?;
+            }
             let typed = Typed::new(Raw::Column(i), column.ty);
             // Integer literals have 8 bytes, so `n + 1` in a recursive term is wider than `n`.
             let narrows = column.ty == SqlType::Int8 && *ty == SqlType::Int4;
@@ -246,6 +268,21 @@ impl Analyzer<'_> {
             exprs.push(self.coerce(typed, TypeSpec::plain(*ty), context)?);
         }
         Ok(Plan::Project { input: Box::new(relation.plan), exprs: lower_all(exprs)? })
+    }
+
+    /// Records the values of the untyped literals of an output column, for a stored query.
+    fn bind_column(&mut self, plan: &Plan, column: usize, ty: SqlType) -> Result<()> {
+        if self.bindings.is_none() || !has_session_input(ty) && ty.enum_type().is_none() {
+            return Ok(());
+        }
+        let constants = column_constants(plan, column).ok_or_else(|| {
+            SqlError::unsupported("grouping by an untyped literal in a stored set operation")
+                .with_hint(format!("Cast the literal to {ty}."))
+        })?;
+        for value in constants {
+            self.bind_literal(&Typed::new(Raw::Const(value), SqlType::Unknown), ty)?;
+        }
+        Ok(())
     }
 
     /// Applies an ORDER BY that may only name output columns.

@@ -93,6 +93,15 @@ pub(super) fn type_spec(
     }
 }
 
+/// Whether the text of a value, or of an array's elements, can mean another value in another
+/// session.
+pub(super) fn has_session_input(ty: SqlType) -> bool {
+    match ty {
+        SqlType::Array(elem) => has_session_input(*elem),
+        _ => ty == SqlType::Regclass || ty.category() == Category::DateTime,
+    }
+}
+
 /// Whether a literal's meaning depends on the session or the time.
 fn is_session_dependent(ty: SqlType, text: &str) -> bool {
     match ty {
