@@ -6,6 +6,7 @@
 
 mod context;
 mod env;
+mod equality;
 mod eval;
 pub(crate) mod like;
 pub(crate) mod posix;
@@ -141,7 +142,7 @@ pub(crate) struct SortKey {
 
 /// A typed scalar expression. In the analyzer, `U` holds unplanned aggregates and subqueries. In a
 /// plan, `U` is uninhabited, so they cannot reach evaluation.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub(crate) enum Expr<U = Infallible> {
     Const(Datum),
     /// A column of the input row.
