@@ -19,6 +19,7 @@ use super::index::parse_stored;
 use super::mutability::is_mutable;
 use super::raw::{Typed, Unplanned, lower};
 use super::scope::{Clause, stored_scope};
+use super::types::has_session_input;
 use crate::catalog::alteration::{Alteration, Conversion, ConversionSettings};
 use crate::catalog::{ColumnDesc, Identity, PathSource, SearchPath, TableDesc};
 use crate::context::SessionInfo;
@@ -103,8 +104,13 @@ impl Analyzer<'_> {
             (Analyzer::new(&info, self.snapshot, Vec::new()), Vec::new());
         for (at, column) in target.columns.iter().enumerate() {
             let Some(own) = conversions.iter().find(|it| it.column == column.id) else { continue };
-            let typed = analyzer.transform_expression(table, &parse_stored(&own.expression)?)?;
-            let value = lower(analyzer.coerce(typed, column.spec, CastContext::Assignment)?)?;
+            let value = if let Some(sql) = &column.generated {
+                analyzer.generation_expression(table, column, &parse_stored(sql)?, false)?
+            } else {
+                let typed =
+                    analyzer.transform_expression(table, &parse_stored(&own.expression)?)?;
+                lower(analyzer.coerce(typed, column.spec, CastContext::Assignment)?)?
+            };
             let key_name = own.keeps_values.then(|| column.name.clone());
             columns.push(ConvertedColumn { at, value, key_name });
         }
@@ -119,7 +125,13 @@ impl Analyzer<'_> {
         e: &ast::Expr,
         is_new: bool,
     ) -> Result<Expr> {
-        let qualified = with_qualified_types(self.info, self.snapshot, table.database, e)?;
+        let qualified = match e {
+            // The assignment below would read it with the session's settings.
+            ast::Expr::Literal(ast::Literal::String(_), _) if has_session_input(column.spec.ty) => {
+                parse_stored(&format!("{e}::{}", column.spec.ty.format_name()))?
+            }
+            _ => with_qualified_types(self.info, self.snapshot, table.database, e)?,
+        };
         let typed =
             self.stored_expression(table, &qualified, "column generation expressions", is_new)?;
         let invalid = |message: &str| SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message);

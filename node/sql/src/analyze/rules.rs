@@ -10,7 +10,6 @@ use super::Analyzer;
 use super::index::parse_stored;
 use super::mutability::is_mutable;
 use crate::catalog::alteration::{Alteration, Stage};
-use crate::catalog::columns::reads_column;
 use crate::catalog::elements::{Check, Elements, ForeignKey, IndexState, KeyAction, Validity};
 use crate::catalog::{CatalogData, TableDesc, TableUse};
 use crate::context::SessionInfo;
@@ -39,14 +38,12 @@ impl Changes {
         Self { columns: columns.collect(), ..Self::default() }.with_generated(table)
     }
 
-    /// Adds the generated columns that read an updated one.
+    /// Adds the generated columns to an update. It computes all of them, and a value that is older
+    /// than its column's type can change although its inputs do not.
     fn with_generated(mut self, table: &TableDesc) -> Self {
-        for column in &table.columns {
-            let Some(sql) = &column.generated else { continue };
-            let mut updated = self.columns.iter().filter_map(|id| table.column_with_id(*id));
-            if updated.any(|it| reads_column(sql, it)) {
-                self.columns.insert(column.id);
-            }
+        if !self.columns.is_empty() {
+            let generated = table.columns.iter().filter(|it| it.generated.is_some());
+            self.columns.extend(generated.map(|it| it.id));
         }
         self
     }

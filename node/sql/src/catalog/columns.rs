@@ -106,9 +106,18 @@ impl SecondaryIndex {
 
 /// Whether a stored expression reads a column of its table.
 pub(crate) fn reads_column(sql: &str, column: &ColumnDesc) -> bool {
+    reads_name(sql, &column.name)
+}
+
+/// Whether a stored expression uses the whole row of its table as a value.
+pub(crate) fn reads_whole_row(sql: &str, table: &TableDesc) -> bool {
+    table.columns.iter().all(|it| it.name != table.name) && reads_name(sql, &table.name)
+}
+
+fn reads_name(sql: &str, name: &str) -> bool {
     let mut is_read = false;
     edit_sql(&mut sql.to_owned(), |part| {
-        is_read |= matches!(part, Expr::Column(it) if it.column().value == column.name);
+        is_read |= matches!(part, Expr::Column(it) if it.column().value == name);
         false
     });
     is_read

@@ -50,6 +50,7 @@ mod session_effects;
 mod sorting;
 mod spilling;
 mod statement_stats;
+mod stored_expressions;
 mod stored_literals;
 mod temporary_tables;
 mod transactions;

@@ -18,7 +18,7 @@ use crate::analyze::raw::{Raw, Unplanned, lower};
 use crate::analyze::scope::{Clause, Scope};
 use crate::analyze::table::make_key;
 use crate::catalog::alteration::Conversion;
-use crate::catalog::columns::{dropped_name, reads_column};
+use crate::catalog::columns::{dropped_name, reads_column, reads_whole_row};
 use crate::catalog::elements::{ForeignKey, Validity};
 use crate::catalog::{ColumnDesc, TableDesc};
 use crate::plan::is_volatile;
@@ -83,7 +83,16 @@ impl Drafter<'_> {
         let spec = self.column(at)?.spec;
         let value = self.converted_value(&old, spec, using)?;
         self.convert_default(at, old.spec, ty)?;
-        if widened(&value, at, old.spec).is_some_and(|it| widens(it, spec)) {
+        let is_generated = self.column(at)?.generated.is_some();
+        let is_computed = &mut |e: &Raw| !matches!(e, Raw::Cast { .. }) && *e != Raw::Column(at);
+        if is_generated && value.any(is_computed) {
+            let message = "cannot specify USING when altering type of generated column";
+            return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+        }
+        // A generated column gets back the digits that its old type has rounded away.
+        let digits = |it: TypeSpec| (it.precision_scale().map(|it| it.1), it.fraction());
+        let gains_digits = is_generated && digits(old.spec) != digits(spec);
+        if !gains_digits && widened(&value, at, old.spec).is_some_and(|it| widens(it, spec)) {
             return Ok(());
         }
         let using = using.map(|e| with_qualified_types(info, catalog, database, e)).transpose()?;
@@ -185,6 +194,7 @@ impl Drafter<'_> {
     /// conversions.
     pub(super) fn finish_types(&mut self) -> Result<()> {
         let table = Arc::clone(&self.table);
+        self.refuse_whole_row_use()?;
         let mut changed = Vec::new();
         for (at, old) in table.columns.iter().enumerate() {
             let new = self.column(at)?.clone();
@@ -196,7 +206,9 @@ impl Drafter<'_> {
             let indexes = &self.draft.target.elements.indexes;
             let is_indexed =
                 indexes.iter().flat_map(|it| it.sql()).any(|it| reads_column(it, &new));
-            if is_indexed && old.spec.ty.is_int() && !self.is_converted(old.id) {
+            let changes_results = is_indexed && old.spec.ty.is_int()
+                || old.spec.ty != new.spec.ty && self.is_used_with_char(old);
+            if changes_results && !self.is_converted(old.id) {
                 self.convert(old.id, quote_ident(&old.name));
             }
             if self.is_converted(old.id) {
@@ -210,6 +222,50 @@ impl Drafter<'_> {
             self.check_foreign_keys()?;
         }
         Ok(())
+    }
+
+    /// Lists the stored expressions that the table has both before and after the statement.
+    fn kept_expressions(&self) -> Vec<String> {
+        let all = |table: &TableDesc| Vec::from_iter(table.clone().sql_mut().map(std::mem::take));
+        let (mut kept, after) = (all(&self.table), all(&self.draft.target));
+        kept.retain(|it| after.contains(it));
+        kept
+    }
+
+    /// Whether a stored expression has both a string column and a CHAR(n). Their comparison ignores
+    /// the trailing spaces of a VARCHAR, but not those of a TEXT.
+    fn is_used_with_char(&self, column: &ColumnDesc) -> bool {
+        let has_char = |sql: &String| {
+            let analyze =
+                |e| self.analyzer().stored_expression(&self.table, &e, "stored expressions", false);
+            let is_char = &mut |e: &Raw| match e {
+                Raw::Column(at) => {
+                    self.table.columns.get(*at).is_some_and(|it| it.spec.ty == SqlType::Bpchar)
+                }
+                Raw::Cast { from, to, .. } => [*from, to.ty].contains(&SqlType::Bpchar),
+                _ => false,
+            };
+            parse_stored(sql).and_then(analyze).ok().is_none_or(|it| it.expr.any(is_char))
+        };
+        column.spec.ty.is_string()
+            && self.kept_expressions().iter().filter(|it| reads_column(it, column)).any(has_char)
+    }
+
+    /// Fails if the statement changes the value of an expression over the whole row.
+    fn refuse_whole_row_use(&self) -> Result<()> {
+        let row = |table: &TableDesc| {
+            let columns = table.columns.iter().filter(|it| it.is_public() && !it.hidden);
+            Vec::from_iter(columns.map(|it| (it.id, it.spec)))
+        };
+        if row(&self.table) == row(&self.draft.target) && self.draft.work.conversions.is_empty() {
+            return Ok(());
+        }
+        let found = self.kept_expressions().into_iter().find(|it| reads_whole_row(it, &self.table));
+        let Some(sql) = found else { return Ok(()) };
+        Err(SqlError::unsupported(format!("changing the columns of a row that {sql} reads whole"))
+            .with_hint(
+                "Replace its index, constraint or generated column by one that names the columns.",
+            ))
     }
 
     fn refuse_generated_use(&self, column: &ColumnDesc) -> Result<()> {

@@ -1,0 +1,59 @@
+//! The expressions of indexes, checks and generated columns, which must agree with their rows.
+
+use crate::access::{cluster, code, must};
+
+#[test]
+fn an_expression_does_not_stand_for_one_with_an_equal_constant() {
+    let (_cluster, mut root) = cluster();
+    must(&mut root, "CREATE TABLE u (d DATE, INDEX ((d + INTERVAL '1 month')))");
+    must(&mut root, "INSERT INTO u VALUES ('2020-01-01')");
+    let query = "SELECT count(*) FROM u WHERE d + INTERVAL '30 days' = '2020-01-31'";
+    assert_eq!(must(&mut root, query), ["1"]);
+    assert_eq!(must(&mut root, "SELECT sum(k * 1.0), sum(k * 1.00) FROM t"), ["1.0 1.00"]);
+}
+
+#[test]
+fn a_generated_column_is_computed_again_for_its_new_type() {
+    for ty in ["NUMERIC", "NUMERIC(6, 2)", "FLOAT8 USING g::FLOAT8"] {
+        let (_cluster, mut root) = cluster();
+        must(&mut root, "CREATE TABLE u (a NUMERIC, g NUMERIC(5, 1) AS (a) STORED UNIQUE)");
+        must(&mut root, "INSERT INTO u VALUES (1.26)");
+        assert_eq!(code(&mut root, "ALTER TABLE u ALTER g TYPE INT USING 7"), "0A000");
+        must(&mut root, &format!("ALTER TABLE u ALTER g TYPE {ty}"));
+        assert_eq!(must(&mut root, "SELECT g FROM u"), ["1.26"], "{ty}");
+    }
+}
+
+#[test]
+fn a_generated_literal_ignores_the_settings_of_its_writer() {
+    let (_cluster, mut root) = cluster();
+    must(&mut root, "ALTER TABLE t ADD d DATE AS ('01/02/2020') STORED");
+    must(&mut root, "SET datestyle = 'ISO, DMY'; UPDATE t SET k = 2");
+    assert_eq!(must(&mut root, "SELECT d FROM t"), ["2020-01-02"]);
+    assert_eq!(code(&mut root, "ALTER TABLE t ADD n TIMESTAMPTZ AS ('now') STORED"), "42P17");
+}
+
+#[test]
+fn the_columns_of_a_row_that_is_read_whole_cannot_change() {
+    for element in ["UNIQUE INDEX (md5(w::TEXT))", "CHECK (ROW(w.*) IS NOT NULL)"] {
+        let (_cluster, mut root) = cluster();
+        must(&mut root, &format!("CREATE TABLE w (a INT, b INT, {element})"));
+        for action in ["ADD z INT", "ALTER b TYPE INT USING NULL"] {
+            assert_eq!(code(&mut root, &format!("ALTER TABLE w {action}")), "0A000", "{action}");
+        }
+        must(&mut root, "ALTER TABLE w ALTER a SET DEFAULT 1, ALTER b SET NOT NULL");
+        // A check is dropped with any of its columns.
+        let dropped = if element.starts_with("CHECK") { "ok" } else { "0A000" };
+        assert_eq!(code(&mut root, "ALTER TABLE w DROP b"), dropped);
+    }
+}
+
+#[test]
+fn a_varchar_that_becomes_text_is_compared_with_a_char_again() {
+    let (_cluster, mut root) = cluster();
+    must(&mut root, "CREATE TABLE d (c CHAR(3), v VARCHAR(5), CONSTRAINT same CHECK (v = c))");
+    must(&mut root, "CREATE INDEX i ON d (c) WHERE v = c; INSERT INTO d VALUES ('a', 'a ')");
+    assert_eq!(code(&mut root, "ALTER TABLE d ALTER v TYPE TEXT"), "23514");
+    must(&mut root, "ALTER TABLE d DROP CONSTRAINT same, ALTER v TYPE TEXT");
+    assert_eq!(must(&mut root, "SELECT count(*) FROM d@i WHERE v = c"), ["0"]);
+}
