@@ -13,6 +13,7 @@ impl Session {
     /// the statement may take effect nevertheless.
     pub async fn fail_with(&mut self, error: SqlError) -> SqlError {
         let goes_on = error.code == SqlState::QUERY_CANCELED && !Box::pin(self.undo_change()).await;
+        self.undo_if_terminated().await;
         self.fail().await;
         if !goes_on {
             return error;
@@ -21,6 +22,14 @@ impl Session {
         SqlError::new(SqlState::COMPLETION_UNKNOWN, message).with_hint(
             "It may have taken effect, or finish in the background. Check the schema and SHOW JOBS.",
         )
+    }
+
+    /// Cancels the running change of a cancelled session. After a disconnect or a shutdown, it goes
+    /// on.
+    pub(super) async fn undo_if_terminated(&mut self) {
+        if self.cancel_flag().is_closed() {
+            Box::pin(self.undo_change()).await;
+        }
     }
 
     /// Undoes what the statement has begun outside a transaction, and returns whether none is left.

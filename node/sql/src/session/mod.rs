@@ -443,6 +443,7 @@ impl Session {
     /// Rolls back any open transaction, releases the advisory locks and drops the temporary tables.
     /// Call it when the client disconnects.
     pub async fn close(&mut self) {
+        self.undo_if_terminated().await;
         drop(self.rollback_open().await);
         self.info.effects.locks.unlock_all().await;
         self.drop_temporary().await;

@@ -135,6 +135,7 @@ impl Session {
                 let node = std::sync::Arc::clone(&self.info.node);
                 let value = value.as_ref().map(|it| self.bind_setting(it, params)).transpose()?;
                 let event = self.audit_event("set_cluster_setting", &statement.to_string());
+                self.info.effects.mark_published();
                 let set = super::settings::set(&node, name, value.as_ref(), event, cancel).await;
                 set.map_err(|error| error.with_position(pos.0))
             }

@@ -86,3 +86,29 @@ fn a_truncate_that_waits_for_a_transaction_is_undone() {
         assert_eq!(block_on(rows(&mut session, "TABLE t")), ["1 1", "2 2"]);
     }
 }
+
+#[test]
+fn the_truncate_of_a_terminated_session_is_undone() {
+    // A connection drops its statement, unless the statement sees the cancellation first.
+    for is_dropped in [false, true] {
+        let cluster = cluster();
+        let (mut reader, mut session) = (cluster.session(1), cluster.session(0));
+        block_on(rows(&mut reader, "BEGIN; TABLE t"));
+        let cancel = session.cancel_flag();
+        let mut running = run(&mut session, "TRUNCATE t").boxed();
+        assert!(poll_for(&mut running, 200).is_none());
+        block_on(rows(
+            &mut cluster.session(0),
+            "CANCEL SESSIONS SELECT session_id FROM [SHOW LOCAL SESSIONS] ORDER BY session_id LIMIT 1",
+        ));
+        assert!(cancel.is_closed());
+        if !is_dropped {
+            assert_eq!(block_on(&mut running).unwrap_err().code.0, "57P01");
+        }
+        drop(running);
+        block_on(session.close());
+        block_on(rows(&mut reader, "COMMIT"));
+        final_state(&cluster);
+        assert_eq!(block_on(rows(&mut reader, "TABLE t")), ["1 1"]);
+    }
+}
