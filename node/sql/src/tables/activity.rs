@@ -144,6 +144,19 @@ pub(crate) async fn table_rows(info: &SessionInfo, what: Activity, local: bool) 
     session_rows(what, &sessions(info, local).await, |_| true)
 }
 
+/// The rows of [`SESSIONS`] for the whole cluster, each with its session unless its node is
+/// unreachable.
+pub(super) async fn described_sessions(info: &SessionInfo) -> Vec<(Row, Option<SqlSession>)> {
+    let mut rows = Vec::new();
+    for (node, response) in sessions(info, false).await {
+        match response {
+            Err(reason) => rows.push((unreachable_row(Activity::Sessions, node, &reason), None)),
+            Ok(all) => rows.extend(all.into_iter().map(|it| (session_row(node, &it), Some(it)))),
+        }
+    }
+    rows
+}
+
 /// A node's sessions, or the error from requesting them.
 type NodeSessions = (NodeId, Result<Vec<SqlSession>, String>);
 

@@ -3,13 +3,14 @@
 
 use std::collections::HashMap;
 
+use crdb_proto::peer::SqlSession;
 use crdb_sqlfront::ast::Activity;
 use crdb_value::system_names::{PG_CATALOG, ROOT_OID};
 use crdb_value::{Datum, Result, Row, SqlType as S};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
-use super::activity::{SESSIONS, table_rows};
+use super::activity::{SESSIONS, described_sessions, table_rows};
 use super::locks;
 use super::pg_catalog::{DEFAULT_TABLESPACE, oid, table};
 use super::virtual_table::{Rows, VirtualTable, text};
@@ -92,14 +93,19 @@ pub(super) const TABLES: &[VirtualTable] = &[
 /// NULL.
 fn activity(info: &SessionInfo) -> BoxFuture<'_, Result<Vec<Row>>> {
     async move {
-        let sessions = table_rows(info, Activity::Sessions, false).await;
-        Ok(sessions.iter().map(|session| activity_row(info, session)).collect())
+        let sessions = described_sessions(info).await;
+        Ok(sessions
+            .iter()
+            .map(|(row, session)| activity_row(info, row, session.as_ref()))
+            .collect())
     }
     .boxed()
 }
 
-fn activity_row(info: &SessionInfo, session: &[Datum]) -> Row {
-    let of = |name| cell(SESSIONS, session, name);
+fn activity_row(info: &SessionInfo, row: &[Datum], session: Option<&SqlSession>) -> Row {
+    let of = |name| cell(SESSIONS, row, name);
+    let txn = session.and_then(|it| it.transaction.as_ref());
+    let database = info.env.catalog.as_ref().and_then(|it| it.database(&session?.database));
     let (address, port) = match of("client_address").as_str().and_then(|at| at.rsplit_once(':')) {
         Some((host, port)) => (text(host), port.parse().map_or(Datum::Null, Datum::Int)),
         None => (Datum::Null, Datum::Null),
@@ -108,14 +114,14 @@ fn activity_row(info: &SessionInfo, session: &[Datum]) -> Row {
     let role = info.env.catalog.as_ref().and_then(|it| it.roles.find(user.as_str()?));
     let running = of("active_queries");
     let is_running = running.as_str().is_some_and(|query| !query.is_empty());
-    let state = match (is_running, of("kv_txn").is_null()) {
+    let state = match (is_running, txn.is_none()) {
         (true, _) => "active",
         (false, true) => "idle",
         (false, false) => "idle in transaction",
     };
     vec![
-        Datum::Null,
-        Datum::Null,
+        database.and_then(|it| it.id.try_into().ok()).map_or(Datum::Null, oid),
+        session.map_or(Datum::Null, |it| text(it.database.as_str())),
         of("pg_backend_pid"),
         role.map_or(Datum::Null, |it| oid(role_oid(it.id))),
         of("user_name"),
@@ -123,7 +129,7 @@ fn activity_row(info: &SessionInfo, session: &[Datum]) -> Row {
         address,
         port,
         of("session_start"),
-        Datum::Null,
+        txn.map_or(Datum::Null, |it| Datum::TimestampTz(it.started_micros)),
         of("active_query_start"),
         Datum::Null,
         Datum::Null,

@@ -313,3 +313,13 @@ fn a_running_statement_does_not_commit_after_its_advisory_lock_was_lost() {
         assert_eq!(one(&mut other, "SELECT v FROM t"), if is_taken { "0" } else { "1" });
     }
 }
+
+#[test]
+fn the_activity_of_a_session_has_its_database_and_transaction() {
+    let (cluster, mut root) = crate::access::cluster();
+    let mut bob = cluster.login(0, "bob", "");
+    block_on(rows(&mut bob, "BEGIN"));
+    let query = "SELECT datname, state FROM pg_stat_activity JOIN pg_database USING (datname)
+        WHERE usename = 'bob' AND datid = oid AND xact_start IS NOT NULL";
+    assert_eq!(block_on(rows(&mut root, query)), ["defaultdb idle in transaction"]);
+}
