@@ -143,6 +143,11 @@ impl Authenticator {
                     Ok(Err(ExchangeError::Scram(error))) => Err(Failure::Exchange(error)),
                     Err(_) => Err(Failure::TimedOut),
                 };
+                // The client can delay its proof until after a NOLOGIN or a new password.
+                let proven = proven.and_then(|()| match self.verifier(&user) {
+                    (current, _) if current == verifier => Ok(()),
+                    (_, reason) => Err(Failure::Password(reason)),
+                });
                 // Only after the proof, so that a stranger can neither cause nor time the hash.
                 if proven.is_ok() && self.empty_passwords.contains(verifier).await {
                     Err(Failure::Password("the password is empty"))
