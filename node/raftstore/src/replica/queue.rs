@@ -38,7 +38,6 @@ use crdb_storage::Engine;
 use raft::ProgressState;
 
 use super::consistency::replace_in_place;
-use super::ctx::is_late;
 use super::{Ctx, Replica};
 use crate::completion::ProposalResult;
 use crate::config::{Mono, PlantedBug};
@@ -191,7 +190,7 @@ impl<E: Engine> Replica<E> {
         let bytes = self.applied.stats.unwrap_or_default().sums.version_bytes();
         let weight = Weight { load: load.unwrap_or_default(), bytes };
         let local_load = self.queue_state.meter.local_load();
-        let late = caught_up.iter().copied().filter(|it| is_late(ctx, *it)).collect();
+        let late = caught_up.iter().copied().filter(|it| self.is_late_target(ctx, *it)).collect();
         let mut progress = RangeState {
             leaseholder,
             caught_up,

@@ -233,10 +233,21 @@ impl<E: Engine> Replica<E> {
                 let keeps = there && self.can_keep_lease(ctx, **voter);
                 let store = self.addresses.get(voter);
                 let is_slow = ctx.stores.iter().any(|it| it.slow && Some(&it.store_id) == store)
-                    || store.is_some_and(|it| is_late(ctx, *it));
+                    || store.is_some_and(|it| self.is_late_target(ctx, *it));
                 (keeps, there, !is_slow, progress.matched, std::cmp::Reverse(**voter))
             })
             .map(|(voter, _)| ReplicaId(*voter))
+    }
+
+    /// Whether a store responds too late to take the lease, or to renew it before it expires. Its
+    /// quorum would overlap with this replica's, so the latter holds if that one is nearby.
+    pub(super) fn is_late_target(&self, ctx: &Ctx<'_, E>, store: StoreId) -> bool {
+        let limit = ctx.config.timing.lease_duration() * 3 / 4;
+        let is_near = |it: &&StoreId| !is_late(ctx, **it) && ctx.outbox.round_trip(**it) <= limit;
+        let voters = &self.applied.conf.voters;
+        let others = voters.iter().filter(|it| **it != self.replica_id.get());
+        let near = others.filter_map(|it| self.addresses.get(it)).filter(is_near);
+        is_late(ctx, store) || !is_near(&&store) && near.count() >= voters.len() / 2
     }
 
     /// Whether another voter could take the lease and keep it.

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crdb_keys::{RangeId, StoreId};
+use crdb_allocator::{StoreInfo, StoreStatus};
+use crdb_keys::{NodeId, RangeId, StoreId};
 use crdb_raftstore::{Input, ReplicaChange, Timing};
 
 use crate::cluster::{Cluster, change, outcome, put};
@@ -177,4 +178,16 @@ fn a_stamp_that_is_ahead_does_not_move_the_clock_after_a_restart() {
     cluster.start(2);
     let clock = &cluster.nodes.get(&2).unwrap().clock;
     assert!(clock.now().wall_nanos <= clock.wall_nanos());
+}
+
+#[test]
+fn no_lease_moves_to_a_voter_that_is_too_distant_to_renew_it() {
+    let mut cluster = three();
+    cluster.distant = Some((2, Duration::from_millis(320)));
+    cluster.run(Duration::from_secs(10));
+    let store =
+        |id| StoreInfo { status: StoreStatus::Live, slow: id == 1, ..StoreInfo::empty(NodeId(id)) };
+    (1..=3).for_each(|id| cluster.input(id, Input::Stores([1, 2, 3].map(store).into())));
+    time_to_lose_leases(&mut cluster);
+    assert_eq!([1, 2, 3, 4].map(|range| cluster.leaseholder(range)), [Some(3); 4]);
 }
