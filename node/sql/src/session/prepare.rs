@@ -348,6 +348,20 @@ pub(super) fn check_columns(prepared: &Prepared, columns: Option<&[Column]>) -> 
         .with_routine(REVALIDATE))
 }
 
+/// Fails if the DELETE of a TRUNCATE would cascade to a table that the TRUNCATE has not checked.
+pub(super) fn check_truncated(
+    prepared: &Prepared,
+    plan: &CachedPlan,
+    is_checked: impl Fn(u64) -> bool,
+) -> Result<()> {
+    let truncates = matches!(&prepared.parsed.statement, Statement::Delete(it) if it.truncates);
+    if !truncates || plan.tables.uses.iter().all(|it| !it.writes || is_checked(it.table)) {
+        return Ok(());
+    }
+    let message = "restart transaction: a new foreign key references a truncated table";
+    Err(SqlError::new(SqlState::SERIALIZATION_FAILURE, message))
+}
+
 pub(super) fn is_changed_columns(error: &SqlError) -> bool {
     error.fields().routine == Some(REVALIDATE)
 }

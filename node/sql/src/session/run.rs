@@ -326,7 +326,9 @@ impl Session {
                 prepared.param_types.iter().copied().map(Some).collect();
             let again = self.analyze(&snapshot, &prepared.parsed, &given)?;
             super::prepare::check_columns(prepared, again.columns.as_deref())?;
-            let plan = again.plan.into_inner();
+            let (old, plan) = (plan, again.plan.into_inner());
+            let was_written = |id| old.tables.uses.iter().any(|it| it.writes && it.table == id);
+            super::prepare::check_truncated(prepared, &plan, was_written)?;
             // Save the plan for the next execution.
             prepared.replace_plan(Arc::clone(&plan));
             let is_locked =

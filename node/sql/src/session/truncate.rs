@@ -8,6 +8,7 @@ use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, SqlState};
 
 use super::ddl::with_notices;
+use super::prepare::check_truncated;
 use super::txn::is_retryable;
 use super::{CancelFlag, ExecResult, Session};
 use crate::catalog::{
@@ -163,6 +164,11 @@ impl Session {
             let parsed =
                 Arc::new(Parsed { statement, text: "TRUNCATE".to_owned(), placeholders: 0 });
             let prepared = Arc::new(self.try_prepare(&parsed, &[]).await?);
+            // The plan may be of a later catalog version.
+            check_truncated(&prepared, &prepared.plan(), |id| {
+                let mut keys = tables.iter().flat_map(|it| catalog.foreign_keys_to(it.id));
+                id == table.id || keys.any(|(child, _)| child.id == id)
+            })?;
             self.run_in_transaction(&prepared, &[], cancel, usize::MAX).await?.into_complete()?;
         }
         Ok(())
