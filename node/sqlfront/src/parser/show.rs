@@ -19,9 +19,8 @@ pub(super) fn show(cursor: &mut Cursor<'_>) -> Result<Statement> {
 
 fn show_body(cursor: &mut Cursor<'_>) -> Result<Show> {
     let pos = cursor.pos();
-    let Some(head) = cursor.peek_word() else {
-        return Ok(Show::Variable { name: cursor.dotted_name()?, pos });
-    };
+    // A quoted name is a variable's.
+    let head = cursor.peek_word().unwrap_or_default();
     match head.as_str() {
         "DATABASES" => {
             cursor.next();
