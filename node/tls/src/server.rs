@@ -27,6 +27,8 @@ pub struct Server {
     authorities: Vec<CertificateInfo>,
     certificate: CertificateInfo,
     ca_not_after: SystemTime,
+    /// The first expiration among the intermediate CAs that the node sends.
+    sent_not_after: Option<SystemTime>,
     key: Arc<CertifiedKey>,
     trust: Arc<TrustStore>,
     end_point: Option<Vec<u8>>,
@@ -80,7 +82,11 @@ impl Server {
         let client = |protocol| Client::with_verifier(verifier.clone(), Some(node), protocol);
         let certificate = CertificateInfo::parse_first(&node.certificate_pem)?;
         let authorities = CertificateInfo::parse_all(ca_bundle)?;
+        let is_intermediate = |ca: &&CertificateInfo| {
+            !ca.is_signed_by(ca) && chain.iter().any(|it| it.is_signed_by(ca))
+        };
         Ok(Self {
+            sent_not_after: chain.iter().filter(is_intermediate).map(|ca| ca.not_after).min(),
             ca_not_after: ca_not_after(&chain, &authorities).unwrap_or(certificate.not_after),
             authorities,
             end_point: server_end_point(&certificate.der),
@@ -202,10 +208,11 @@ impl Server {
         self.ca_not_after.min(self.certificate.not_after)
     }
 
-    /// The time at which the first CA expires that the node's certificate depends on.
+    /// The time at which the first CA expires that the node's certificate depends on. Unlike the
+    /// peers, a client that trusts only the root depends on the intermediate CAs as they are sent.
     #[must_use]
     pub fn ca_not_after(&self) -> SystemTime {
-        self.ca_not_after
+        self.sent_not_after.map_or(self.ca_not_after, |sent| sent.min(self.ca_not_after))
     }
 
     /// The node's certificate.

@@ -304,7 +304,9 @@ fn a_certificate_expires_with_its_intermediate_ca() {
     pair.certificate_pem.push_str(&short);
     let end = |bundle: &str| Server::new(bundle, &pair).unwrap().not_after();
     assert_eq!(format_time(end(&company.pem)), "2100-01-01 00:00:00 UTC");
-    assert_eq!(end(&format!("{}{long}", company.pem)), year(2300));
+    let renewed = Server::new(&format!("{}{long}", company.pem), &pair).unwrap();
+    assert_eq!(renewed.not_after(), year(2300));
+    assert_eq!(renewed.ca_not_after(), end(&company.pem));
 }
 
 #[test]
