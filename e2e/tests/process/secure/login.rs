@@ -2,7 +2,9 @@
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_workload::security::{Credentials, TestCa, current};
-use tokio_postgres::Client;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio_postgres::{Client, Config, NoTls};
 
 use super::{error_of, expect_error, single_node};
 use crate::cluster::{Node, rows, until};
@@ -32,6 +34,61 @@ async fn logins_are_checked_and_logged_without_their_passwords() -> Result<()> {
     host_based_rules(&node, &root, &ann, &ca).await?;
     throttling(&node, &ann).await?;
     the_log(&node, &root).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_delayed_proof_is_checked_against_the_current_user() -> Result<()> {
+    let (dir, ca) = (tempfile::tempdir()?, TestCa::new()?);
+    let node = single_node(dir.path(), "node", &ca, &["--accept-sql-without-tls"]).await?;
+    let root = node.connect().await?;
+    for (user, change) in [("kept", "CREATEDB"), ("locked", "NOLOGIN"), ("reset", "PASSWORD 'new'")]
+    {
+        rows(&root, &format!("CREATE USER {user} PASSWORD '{SECRET}'")).await?;
+        let (stream, mut client) = tokio::io::duplex(1 << 16);
+        let mut server = TcpStream::connect(("127.0.0.1", node.port)).await?;
+        let relay = async {
+            // The startup message, the mechanisms, the client's nonce and the server's challenge.
+            forward_body(&mut client, &mut server).await?;
+            forward_message(&mut server, &mut client).await?;
+            forward_message(&mut client, &mut server).await?;
+            forward_message(&mut server, &mut client).await?;
+            rows(&root, &format!("ALTER USER {user} {change}")).await?;
+            tokio::io::copy_bidirectional(&mut client, &mut server).await?;
+            anyhow::Ok(())
+        };
+        let mut config = Config::new();
+        let login =
+            config.user(user).password(SECRET).dbname("defaultdb").connect_raw(stream, NoTls);
+        let outcome = tokio::select! {
+            outcome = login => outcome.map(drop).map_err(anyhow::Error::from),
+            Err(error) = relay => return Err(error),
+        };
+        match user {
+            "kept" => outcome?,
+            _ => expect_error(outcome, "28P01")?,
+        }
+    }
+    Ok(())
+}
+
+/// Forwards one message of the wire protocol.
+async fn forward_message(
+    from: &mut (impl AsyncRead + Unpin),
+    to: &mut (impl AsyncWrite + Unpin),
+) -> Result<()> {
+    to.write_u8(from.read_u8().await?).await?;
+    forward_body(from, to).await
+}
+
+/// Forwards the length and the contents of a message.
+async fn forward_body(
+    from: &mut (impl AsyncRead + Unpin),
+    to: &mut (impl AsyncWrite + Unpin),
+) -> Result<()> {
+    let length = from.read_u32().await?;
+    to.write_u32(length).await?;
+    tokio::io::copy(&mut from.take(u64::from(length) - 4), to).await?;
+    Ok(())
 }
 
 async fn failures_look_alike(node: &Node, ann: &Credentials) -> Result<()> {
