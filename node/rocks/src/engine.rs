@@ -175,16 +175,19 @@ impl Engine for RocksEngine {
 
     fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), Error> {
         self.inner.check_poison()?;
-        let mut options = WriteOptions::default();
-        options.set_sync(sync == Durability::Synced);
-        let encoded = self.inner.encode(batch);
+        let encoded = (!batch.is_empty()).then(|| self.inner.encode(batch));
         // RocksDB skips an empty batch, including its sync.
-        let result = match (encoded.is_empty(), sync) {
-            (false, _) => self.inner.db.write_opt(encoded, &options),
-            (true, Durability::Synced) => self.inner.db.flush_wal(true),
-            (true, Durability::Buffered) => Ok(()),
+        let result = match (encoded.filter(|it| !it.is_empty()), sync) {
+            (Some(encoded), _) => {
+                let mut options = WriteOptions::default();
+                options.set_sync(sync == Durability::Synced);
+                let written = self.inner.db.write_opt(encoded, &options);
+                self.inner.pool.invalidate();
+                written
+            }
+            (None, Durability::Synced) => self.inner.db.flush_wal(true),
+            (None, Durability::Buffered) => Ok(()),
         };
-        self.inner.pool.invalidate();
         result.map_err(|error| self.inner.poison(&error))
     }
 

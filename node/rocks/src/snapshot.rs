@@ -39,6 +39,8 @@ pub struct RocksSnapshot {
 struct RawSnapshot {
     // Declared before `snapshot`, which it reads, so that it is dropped first.
     versions: Mutex<Option<DBRawIterator<'static>>>,
+    /// The options of all point reads, which refer to `snapshot`.
+    point_reads: ReadOptions,
     snapshot: Snapshot<'static>,
 }
 
@@ -74,7 +76,9 @@ impl RawSnapshot {
         // and the field order drops both before the `DB`. The longer lifetime never leaves this
         // module.
         let snapshot = unsafe { std::mem::transmute::<Snapshot<'_>, Snapshot<'static>>(snapshot) };
-        Self { versions: Mutex::new(None), snapshot }
+        let mut point_reads = ReadOptions::default();
+        point_reads.set_snapshot(&snapshot);
+        Self { versions: Mutex::new(None), point_reads, snapshot }
     }
 
     fn new_versions(&self, inner: &Database) -> DBRawIterator<'static> {
@@ -134,7 +138,7 @@ impl Source for RocksSnapshot {
         cf: &ColumnFamily,
         key: &[u8],
     ) -> Result<Option<DBPinnableSlice<'_>>, rocksdb::Error> {
-        self.raw().snapshot.get_pinned_cf(cf, key)
+        self.inner.db.get_pinned_cf_opt(cf, key, &self.raw().point_reads)
     }
 
     fn iterator(&self, cf: &ColumnFamily, mut options: ReadOptions) -> DBRawIterator<'_> {
