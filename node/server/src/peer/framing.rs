@@ -231,9 +231,13 @@ impl FrameWriter {
     fn write(&self) -> io::Result<bool> {
         let Some(socket) = self.socket.get() else { return Ok(false) };
         let mut frames = std::mem::take(&mut self.waiting.lock().frames);
-        let slices: Vec<_> =
-            frames.iter().take(WRITE_SLICES_MAX).map(|frame| IoSlice::new(frame)).collect();
-        let result = match socket.try_write_vectored(&slices) {
+        let attempt = if let ([only], []) = frames.as_slices() {
+            socket.try_write_vectored(&[IoSlice::new(only)])
+        } else {
+            let slices = frames.iter().take(WRITE_SLICES_MAX).map(|frame| IoSlice::new(frame));
+            socket.try_write_vectored(&Vec::from_iter(slices))
+        };
+        let result = match attempt {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(0),
             result => result,
         };
