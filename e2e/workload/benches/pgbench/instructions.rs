@@ -220,6 +220,7 @@ async fn count_natively(
 async fn count(servers: &Servers, counter: &Counter) -> Result<Vec<Counts>> {
     servers.fill(1).await.context("fill the tables")?;
     if let (Counter::Callgrind(_), Servers::Crdb(_)) = (counter, servers) {
+        servers.disable_shedding().await?;
         control(servers, &["instrumentation", "on"]).await?;
     }
     let mut counted = Vec::new();

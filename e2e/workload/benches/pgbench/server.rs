@@ -144,6 +144,18 @@ impl Servers {
         self.gather_leases_of(&tables.map(|table| format!("pgbench_{table}"))).await
     }
 
+    /// Keeps the first node from shedding its leases: under callgrind, it is slower than its idle
+    /// peers. Older binaries have neither the setting nor the behaviour.
+    pub(crate) async fn disable_shedding(&self) -> Result<()> {
+        const SETTING: &str = "server.slow_node.shedding.enabled";
+        let (client, _tasks) = self.first().await?;
+        let known = client.query("SHOW ALL CLUSTER SETTINGS", &[]).await?;
+        if known.iter().any(|row| row.get::<_, &str>(0) == SETTING) {
+            client.batch_execute(&format!("SET CLUSTER SETTING {SETTING} = false")).await?;
+        }
+        Ok(())
+    }
+
     /// Moves the leases of `tables` to the first node.
     pub(crate) async fn gather_leases_of(&self, tables: &[String]) -> Result<()> {
         let Some(cluster) = self.cluster() else { return Ok(()) };
