@@ -110,6 +110,13 @@ fn merged_objects(
             }
             Descriptor::Database(it) => {
                 let merged = match catalog.database_by_id(it.id) {
+                    // The merge would take over what has become another database.
+                    Some(existing) if existing.name != it.name => {
+                        return Err(conflict_error(&format!(
+                            "\"{}\" was renamed meanwhile",
+                            it.name
+                        )));
+                    }
                     Some(existing) => merge_database(existing, &it)?,
                     None => Arc::unwrap_or_clone(it),
                 };

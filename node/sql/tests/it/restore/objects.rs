@@ -277,6 +277,16 @@ fn a_cluster_restore_adds_to_the_list_of_managed_settings() {
 }
 
 #[test]
+fn a_cluster_restore_does_not_take_over_a_renamed_database() {
+    let [source, target] =
+        ["CREATE DATABASE d"; 2].map(|it| cluster_with(crdb_testkit::seed(), it));
+    let id = start(&target, spec(&backed_up(&source), RestoreTargets::Cluster)).unwrap();
+    sql(&target, "ALTER DATABASE d RENAME TO mine; CREATE TABLE mine.kept AS SELECT 1");
+    assert_eq!(finish(&target, id).status, "failed");
+    assert_eq!(sql(&target, "TABLE mine.kept"), ["1"]);
+}
+
+#[test]
 fn a_name_without_a_schema_follows_the_search_path() {
     let script = "CREATE SCHEMA root; CREATE TABLE root.t AS SELECT 'own' AS v; \
         CREATE TABLE public.t AS SELECT 'public' AS v; BACKUP DATABASE defaultdb INTO 'memory://path'; \
