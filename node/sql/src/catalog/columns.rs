@@ -5,7 +5,7 @@
 //! temporary column and one whose addition failed take none.
 
 use crdb_sqlfront::ast::{ColumnRef, Expr, Ident, Pos};
-use crdb_value::TypeSpec;
+use crdb_value::{Result, SqlError, TypeSpec};
 
 use super::alteration::{ColumnState, Stage};
 use super::desc::{ColumnDesc, TableDesc};
@@ -136,6 +136,17 @@ impl TableDesc {
         let Some(column) = self.columns.get_mut(at) else { return };
         let old = std::mem::replace(&mut column.name, name.to_owned());
         self.sql_mut().for_each(|sql| rename_in_sql(sql, |it| (it == old).then_some(name)));
+    }
+
+    /// Fails if the table cannot share its name with a column, because a stored expression that
+    /// reads the whole row would then read that column.
+    pub(crate) fn check_shared_name(&self) -> Result<()> {
+        match self.clone().sql_mut().find(|sql| reads_whole_row(sql, self)) {
+            Some(sql) => Err(SqlError::unsupported(format!(
+                "giving a table and its column the same name while {sql} reads the whole row"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Returns a name for a row id that no column has.

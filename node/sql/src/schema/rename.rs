@@ -120,6 +120,9 @@ impl SqlNode {
                 self.alter_table(statement, name, &|edits, table| {
                     check_name(info, edits.snapshot, table.schema, new)?;
                     edits.snapshot.check_no_type(table.schema, new)?;
+                    if table.column_index(new).is_some() {
+                        table.check_shared_name()?;
+                    }
                     edits.change.set_name(table.schema, &table.name, None);
                     edits.change.set_name(table.schema, new, Some(table.id));
                     rename_table(edits.edit(table), new);

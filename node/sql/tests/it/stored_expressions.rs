@@ -49,6 +49,17 @@ fn the_columns_of_a_row_that_is_read_whole_cannot_change() {
 }
 
 #[test]
+fn a_rename_does_not_turn_a_whole_row_into_a_column() {
+    let (_cluster, mut root) = cluster();
+    must(&mut root, "CREATE TABLE w (a INT, b INT, UNIQUE INDEX (md5(w::TEXT)))");
+    must(&mut root, "INSERT INTO w VALUES (1, 1)");
+    assert_eq!(code(&mut root, "ALTER TABLE w RENAME a TO w"), "0A000");
+    assert_eq!(code(&mut root, "ALTER TABLE w RENAME TO b"), "0A000");
+    must(&mut root, "ALTER TABLE w RENAME TO other");
+    assert_eq!(code(&mut root, "INSERT INTO other VALUES (1, 1)"), "23505");
+}
+
+#[test]
 fn a_varchar_that_becomes_text_is_compared_with_a_char_again() {
     let (_cluster, mut root) = cluster();
     must(&mut root, "CREATE TABLE d (c CHAR(3), v VARCHAR(5), CONSTRAINT same CHECK (v = c))");

@@ -200,6 +200,9 @@ impl Drafter<'_> {
         }
         let at = self.find(old)?;
         self.claim_name(&new.value)?;
+        if new.value == self.table.name {
+            self.draft.target.check_shared_name()?;
+        }
         self.rename_at(at, &new.value)
     }
 
