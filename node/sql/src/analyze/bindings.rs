@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crdb_sqlfront::ast::{self, Ident, Pos, Visitor};
-use crdb_value::{Datum, Result, SqlError, SqlType};
+use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlType};
 
 use super::raw::Raw;
 use super::scope::{Scope, ScopeColumn, find_column};
@@ -39,6 +39,14 @@ pub(super) struct Bindings {
 
 fn address(text: &Arc<str>) -> usize {
     Arc::as_ptr(text).cast::<u8>().addr()
+}
+
+/// Whether every session reads the text of a value as `other`, which has another type.
+fn stands_for((ty, value): &(SqlType, Datum), other: &(SqlType, Datum)) -> bool {
+    let format = FormatSettings::default();
+    let read = Datum::decode_text(other.0, &value.to_text(*ty, &format), &format);
+    // Only its own text has a time zone.
+    other.0 != SqlType::TimestampTz && read.is_ok_and(|it| it == other.1)
 }
 
 /// Returns the position of a `*` that may stand for the columns of a relation.
@@ -80,6 +88,27 @@ impl Bindings {
         if let Some((_, pos)) = self.literals.get(&address(text)) {
             self.values.insert(*pos, (ty, value));
         }
+    }
+
+    /// Like [`Self::add_value`], for a date or a time. The operand of a BETWEEN can be read as two
+    /// types, and then keeps the value whose text also gives the other.
+    pub(super) fn add_session_value(
+        &mut self,
+        text: &Arc<str>,
+        ty: SqlType,
+        value: Datum,
+    ) -> Result<()> {
+        let Some((_, pos)) = self.literals.get(&address(text)) else { return Ok(()) };
+        let new = (ty, value);
+        match self.values.get(pos).filter(|known| known.0 != ty) {
+            Some(known) if stands_for(known, &new) => {}
+            Some(known) if !stands_for(&new, known) => {
+                let feature = format!("storing a literal that is read as {} and as {ty}", known.0);
+                return Err(SqlError::unsupported(feature).with_hint("Cast the literal."));
+            }
+            _ => self.add_value(text, ty, new.1),
+        }
+        Ok(())
     }
 
     /// Records a relation in FROM, given its scope after any alias.

@@ -213,7 +213,8 @@ impl Analyzer<'_> {
             && self.home.is_none()
             && has_session_input(to)
         {
-            bindings.add_value(text, to, Datum::decode_text(to, text, &self.info.env.format)?);
+            let value = Datum::decode_text(to, text, &self.info.env.format)?;
+            bindings.add_session_value(text, to, value)?;
         }
         Ok(None)
     }

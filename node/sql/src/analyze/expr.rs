@@ -191,7 +191,8 @@ impl Analyzer<'_> {
         let typed = match (e, spec.ty) {
             (ast::Expr::Array(items, _), SqlType::Array(elem))
                 if matches!(elem, SqlType::Enum(_))
-                    || has_session_input(*elem) && items.iter().all(is_string) =>
+                    || has_session_input(*elem)
+                        && (items.is_empty() || items.iter().any(is_string)) =>
             {
                 let items = self.exprs(scope, items, clause)?;
                 Typed::new(self.cast_items(items, *elem)?, spec.ty)

@@ -17,11 +17,14 @@ const TIME_CONDITIONS: [&str; 6] = [
 fn a_reader_cannot_change_the_literals_of_a_policy_or_view() {
     let names =
         ["r::REGCLASS = ANY ('{t,pg_class,NULL}')", "r::REGCLASS = ANY (ARRAY['t']::REGCLASS[])"];
-    let unions = [
+    let others = [
+        "at = ANY (ARRAY['2020-01-01', current_setting('app.day', true)]::TIMESTAMPTZ[])",
+        "'2020-01-01 01:00' BETWEEN at + INTERVAL '30 minutes' AND d",
+        "'2020-01-01 01:00' BETWEEN d - 1 AND at + INTERVAL '2 hours'",
         "at IN (SELECT now() UNION ALL SELECT '2020-01-01')",
         "d IN (VALUES ('01/02/2020'), (NULL) EXCEPT SELECT current_date)",
     ];
-    for condition in TIME_CONDITIONS.into_iter().chain(names).chain(unions) {
+    for condition in TIME_CONDITIONS.into_iter().chain(names).chain(others) {
         let (cluster, mut root) = cluster();
         let setup = format!(
             "{TABLE}; INSERT INTO z VALUES (1, '2020-01-01', '2020-01-02', 't'::REGCLASS),
