@@ -204,7 +204,11 @@ impl Analyzer<'_> {
             absent
                 .extend(column.optional.then(|| Raw::IsNull(Box::new(value.expr.clone()), false)));
             if !column.hidden || column.merged {
-                members.push((column.name.clone(), value));
+                let stored = column.origin.as_ref().and_then(|(table, at)| table.columns.get(*at));
+                let is_view = !self.views.open.is_empty();
+                let unused =
+                    stored.filter(|it| is_view && column.name.starts_with(&it.unused_prefix()));
+                members.push((unused.map_or(&column.name, |it| &it.name).clone(), value));
             }
         }
         let mut row = self.record(members)?;

@@ -12,7 +12,8 @@ use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, Typ
 
 use super::Analyzer;
 use super::bindings::{Bindings, Numberer, wildcard_pos};
-use super::scope::{Clause, Place, table_scope};
+use super::scope::{Clause, Place, Scope, table_scope};
+use super::select::output_name;
 use crate::catalog::acl::USAGE;
 use crate::catalog::view::{BoundColumn, Reference, ReferenceKind};
 use crate::catalog::{CatalogData, ColumnDesc, Need, Object, RunAs, TableDesc, ViewDesc};
@@ -90,6 +91,7 @@ pub(crate) fn new_condition(
     analyze(&mut recording, &e).map_err(SqlError::without_position)?;
     let bindings = recording.bindings.unwrap_or_default();
     let mut binder = Binder::new(info, catalog, &bindings);
+    e.visit(&mut ImplicitAliases(&bindings));
     e.visit(&mut binder);
     let stored = binder.finish(format!("SELECT {e}"))?;
     // A temporary table's policy may name the table itself.
@@ -99,6 +101,27 @@ pub(crate) fn new_condition(
         SqlError::unsupported("this condition in a policy").with_detail(&error.message)
     })?;
     Ok(stored)
+}
+
+impl Analyzer<'_> {
+    /// Fails if a reference to the outer query at `index` needs its schema, which is not stored.
+    pub(super) fn check_stored_qualifier(
+        &self,
+        scope: &Scope,
+        reference: &ast::ColumnRef,
+        index: usize,
+    ) -> Result<()> {
+        let (Some(bindings), [.., _, table]) = (&self.bindings, reference.qualifier()) else {
+            return Ok(());
+        };
+        let is_policy_row = index == 0 && bindings.row_columns.is_some();
+        let nearer = self.outer_queries.iter().skip(index + 1).map(|it| &it.scope).chain([scope]);
+        let mut names = nearer.flat_map(|it| &it.columns).filter_map(|it| it.table.as_ref());
+        if !is_policy_row && names.any(|it| *it == table.value) {
+            return Err(same_names_error());
+        }
+        Ok(())
+    }
 }
 
 fn same_names_error() -> SqlError {
@@ -182,6 +205,32 @@ impl Visitor for Refusals {
     }
 }
 
+/// Writes out the name of each output column that is named after an enum or a column of a policy's
+/// row, because those can be renamed.
+struct ImplicitAliases<'a>(&'a Bindings);
+
+impl Visitor for ImplicitAliases<'_> {
+    fn select(&mut self, select: &mut ast::Select) {
+        let Bindings { types, row_columns, .. } = self.0;
+        for item in &mut select.items {
+            let ast::SelectItem::Expr { expr, alias: alias @ None } = item else { continue };
+            let name = output_name(expr);
+            expr.visit(&mut |part: &mut ast::Expr| {
+                let is_bound = match &*part {
+                    ast::Expr::Cast { ty, .. } => types.contains_key(&ty.pos),
+                    ast::Expr::Column(it) => {
+                        row_columns.as_ref().is_some_and(|(_, ids)| ids.contains_key(&it.pos()))
+                    }
+                    _ => false,
+                };
+                if is_bound && output_name(part) == name {
+                    *alias = Some(Ident { quoted: true, ..Ident::synthetic(&name) });
+                }
+            });
+        }
+    }
+}
+
 /// Rewrites a query into its stored form, which means the same in every session.
 struct Binder<'a> {
     catalog: &'a CatalogData,
@@ -220,6 +269,7 @@ impl<'a> Binder<'a> {
         mut query: ast::Query,
     ) -> Result<ViewDesc> {
         let mut binder = Self::new(info, catalog, bindings);
+        query.visit(&mut ImplicitAliases(bindings));
         query.visit(&mut binder);
         binder.finish(query.to_string())
     }

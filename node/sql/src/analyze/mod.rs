@@ -372,6 +372,7 @@ impl<'a> Analyzer<'a> {
             for frame in self.outer_queries.iter_mut().skip(index) {
                 frame.correlated = true;
             }
+            self.check_stored_qualifier(scope, reference, index)?;
             return Ok(Typed { expr: Raw::Outer { level: depth - index, column: at }, spec });
         }
         Err(undefined_column(scope, reference))

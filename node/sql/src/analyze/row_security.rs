@@ -62,6 +62,8 @@ impl Visitor for Subqueries {
 fn policy_scope(table: &Arc<TableDesc>) -> Scope {
     let mut scope = table_scope(table, &Place::default());
     rename_scope(&mut scope, Some(&ast::Ident::synthetic(POLICY_ROW)));
+    // The stored references have a qualifier, and a new column must not capture another name.
+    scope.columns.iter_mut().for_each(|it| it.merged = true);
     scope
 }
 

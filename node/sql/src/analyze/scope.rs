@@ -21,7 +21,7 @@ pub(crate) struct ScopeColumn {
     pub(super) spec: TypeSpec,
     /// Whether `*` omits the column.
     pub(super) hidden: bool,
-    /// Whether USING merged it into another column, so that only a qualified name finds it.
+    /// Whether only a qualified name finds it, as after USING has merged it into another column.
     pub(super) merged: bool,
     /// Whether it is on the nullable side of an outer join.
     pub(super) optional: bool,

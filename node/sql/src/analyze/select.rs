@@ -512,7 +512,7 @@ fn expand(scope: &mut Scope, items: &mut Vec<OutputItem>, wanted: impl Fn(&Scope
 }
 
 /// Returns PostgreSQL's default name for an output column without an alias.
-fn output_name(e: &ast::Expr) -> String {
+pub(super) fn output_name(e: &ast::Expr) -> String {
     match e {
         // A cast of a literal, a cast or a CASE is named after its type.
         ast::Expr::Cast { expr, ty, .. } if !keeps_name(expr) => ty.name.last().value.clone(),

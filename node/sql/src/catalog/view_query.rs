@@ -67,8 +67,8 @@ impl Resolver<'_> {
             let name = match reference.columns.iter().find(|it| it.id == column.id) {
                 Some(bound) => bound.name.clone(),
                 None if is_wanted(&column.name) => {
-                    // The id keeps the name short and distinct from the other replacements.
-                    let mut free = (1..).map(|number| format!("unused_{}_{number}", column.id));
+                    let mut free =
+                        (1..).map(|number| format!("{}{number}", column.unused_prefix()));
                     let is_free = |it: &String| !is_wanted(it) && table.column_index(it).is_none();
                     free.find(is_free).unwrap_or_default()
                 }
@@ -240,6 +240,14 @@ fn name_outputs(query: &mut ast::Query, table: &TableDesc, view: &ViewDesc) -> b
         }
     }
     true
+}
+
+impl ColumnDesc {
+    /// Returns the start of the alias that keeps the column from capturing a name of a view. The id
+    /// keeps it short and distinct from the other aliases.
+    pub(crate) fn unused_prefix(&self) -> String {
+        format!("unused_{}_", self.id)
+    }
 }
 
 impl TableDesc {

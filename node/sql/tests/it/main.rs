@@ -52,6 +52,7 @@ mod spilling;
 mod statement_stats;
 mod stored_expressions;
 mod stored_literals;
+mod stored_names;
 mod temporary_tables;
 mod transactions;
 mod variable_scope;
