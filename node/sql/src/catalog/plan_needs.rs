@@ -131,6 +131,14 @@ impl PlanNeeds {
             {
                 return Err(changed_error(catalog, *table, "policies", "the query began"));
             }
+            // A condition that calls `pg_has_role` sees the memberships of the query's start.
+            let view = catalog.table_by_id(*table).and_then(|it| it.view.as_ref());
+            let hides_rows = applied.is_some() || view.is_some_and(|it| it.is_barrier);
+            if hides_rows && rights.lacks_role_of(before) {
+                return Err(denied(
+                    "permission denied: the user has lost a role since the query began",
+                ));
+            }
         }
         Ok(())
     }

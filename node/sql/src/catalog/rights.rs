@@ -247,6 +247,11 @@ pub(crate) fn denied(message: impl Into<String>) -> SqlError {
 }
 
 impl Rights {
+    /// Whether `before` has the privileges of a role that these rights lack.
+    pub(super) fn lacks_role_of(&self, before: &Self) -> bool {
+        before.role.iter().flat_map(|it| &it.inherited).any(|id| !self.is_member(*id))
+    }
+
     /// Returns the rights of the node's own work, such as jobs.
     pub(crate) fn of_node() -> Self {
         Self { is_admin: true, role: None }

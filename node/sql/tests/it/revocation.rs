@@ -298,3 +298,23 @@ fn the_connection_limit_counts_the_sessions_on_all_nodes() {
     drop(first);
     assert_eq!(connect(1).err(), None);
 }
+
+#[test]
+fn a_cursor_does_not_outlast_the_role_that_its_condition_tests() {
+    for relation in ["t", "v"] {
+        let (cluster, mut root) = cluster();
+        must(
+            &mut root,
+            "CREATE VIEW v WITH (security_barrier) AS
+                SELECT k FROM t WHERE pg_has_role('readers', 'member');
+             CREATE POLICY p ON t USING (pg_has_role('readers', 'member'));
+             ALTER TABLE t ENABLE ROW LEVEL SECURITY; GRANT SELECT ON t, v TO alice",
+        );
+        let mut alice = cluster.login(1, "alice", "");
+        must(&mut alice, &format!("BEGIN; DECLARE c CURSOR FOR TABLE {relation}"));
+        must(&mut root, "GRANT bob TO alice");
+        must(&mut alice, "FETCH 1 c");
+        must(&mut root, "REVOKE readers FROM alice");
+        assert_eq!(code(&mut alice, "FETCH ALL c"), "42501", "{relation}");
+    }
+}
