@@ -353,3 +353,15 @@ fn a_managed_grant_is_revoked_after_its_object_was_renamed() {
         assert_eq!(must(&mut root, held).len(), 0, "{rename}");
     }
 }
+
+#[test]
+fn reassign_owned_leaves_the_schemas_of_other_owners_databases() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "CREATE DATABASE d OWNER alice; CREATE DATABASE other; SET database = other");
+    must(&mut root, "ALTER SCHEMA public OWNER TO alice");
+    let (mut alice, reassign) =
+        (cluster.login(1, "alice", ""), "REASSIGN OWNED BY alice TO readers");
+    must(&mut alice, reassign);
+    let owner = "SELECT pg_get_userbyid(nspowner) FROM pg_namespace WHERE nspname = 'public'";
+    assert_eq!(must(&mut root, owner), ["alice"]);
+}

@@ -59,7 +59,9 @@ impl AccessEdits<'_> {
     pub(super) fn reassign_owned(&mut self, from: RoleId, to: RoleId, current: u64) -> Result<()> {
         self.rights.check(&[Need::connect(current), Need::Member(from), Need::Member(to)])?;
         let snapshot = self.snapshot;
-        let others = snapshot.databases().filter(|_| from != ROOT_ROLE);
+        let others = snapshot
+            .databases()
+            .filter(|it| from != ROOT_ROLE && it.access.database.owner() == from);
         let others = others.flat_map(|it| [Object::Database(it.id), Object::Schema(it.id)]);
         let others = others.filter(|it| snapshot.object(*it).is_some());
         for object in snapshot.objects(current).chain(others) {
