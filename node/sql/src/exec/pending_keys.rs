@@ -114,6 +114,13 @@ impl DeferredChecks {
         self.checks.is_empty()
     }
 
+    /// Lists both tables of each pending foreign key that has this name.
+    pub(crate) fn tables_of(&self, constraint: Option<&str>) -> Vec<u64> {
+        let keys = self.checks.iter().map(|(it, _)| &it.key);
+        let named = keys.filter(|it| Some(it.desc.name.as_str()) == constraint);
+        named.flat_map(|it| [it.parent.scan.table.id, it.child.scan.table.id]).collect()
+    }
+
     /// Forgets the checks, but not the modes.
     pub(crate) fn clear(&mut self) {
         self.checks.clear();

@@ -127,20 +127,26 @@ impl Session {
 
     /// Starts the record of a schema change.
     pub(super) fn begin_ddl_event(&self, tag: &str, statement: &Statement) -> DdlEvent {
-        let mut objects = self.info.effects.changed_objects.lock();
-        *objects = BTreeSet::from_iter(match statement {
+        let mut event = self.begin_failure_event(tag);
+        *self.info.effects.changed_objects.lock() = BTreeSet::from_iter(match statement {
             Statement::CreateDatabase(it) => Some(quote_ident(&it.name.value)),
             Statement::DropDatabase(it) => Some(quote_ident(&it.name.value)),
             _ => None,
         });
-        let has_own_event = match statement {
+        event.has_own_event = match statement {
             Statement::Access(it) => !matches!(**it, AccessStatement::DropOwned { .. }),
             Statement::SetClusterSetting { .. } | Statement::ConfigureZone(_) => true,
             _ => false,
         };
+        event
+    }
+
+    /// Like [`Self::begin_ddl_event`], for a statement that records its success by itself.
+    pub(super) fn begin_failure_event(&self, tag: &str) -> DdlEvent {
+        self.info.effects.changed_objects.lock().clear();
         DdlEvent {
             event: Some(self.running_event("ddl").with("Tag", tag)),
-            has_own_event,
+            has_own_event: true,
             node: Arc::clone(&self.info.node),
             effects: Arc::clone(&self.info.effects),
         }
@@ -168,13 +174,12 @@ impl Session {
         self.record_accesses(planned, tables.needs.relations().chain(written));
     }
 
-    /// Records a read of the written tables if the error of a write shows their values.
-    pub(super) fn audit_shown_row(&mut self, error: &SqlError, tables: &PlanTables) {
+    /// Records a read of `tables` if the error of a write shows their values.
+    pub(super) fn audit_shown_row(&mut self, error: &SqlError, tables: impl Iterator<Item = u64>) {
         let shows_row = error.fields().detail.is_some()
             && (error.code.0.starts_with("23") || error.code == SqlState::PROGRAM_LIMIT);
         if let Some(catalog) = self.rights_catalog.clone().filter(|_| shows_row) {
-            let written = tables.uses.iter().filter(|it| it.writes);
-            self.record_accesses(&catalog, written.map(|it| (it.table, SELECT)));
+            self.record_accesses(&catalog, tables.map(|it| (it, SELECT)));
         }
     }
 

@@ -52,6 +52,24 @@ impl Session {
             Box::pin(self.commit(cancel)).await?;
         }
         self.begin_statement().await?;
+        // An interrupted job is cancelled, whereas the write of any other statement may arrive.
+        if matches!(statement, BackupStatement::Backup(_) | BackupStatement::Restore(_)) {
+            return self.run_backup_statement(statement, params, cancel).await;
+        }
+        self.info.effects.mark_published();
+        let event = self.begin_failure_event(tag);
+        let outcome = self.run_backup_statement(statement, params, cancel).await;
+        event.finish(outcome.as_ref().err());
+        outcome
+    }
+
+    async fn run_backup_statement(
+        &mut self,
+        statement: &BackupStatement,
+        params: Params<'_>,
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
+        let tag = statement.tag();
         let result = match statement {
             BackupStatement::Backup(backup) => {
                 let spec = match Box::pin(self.backup_spec(backup, params)).await {

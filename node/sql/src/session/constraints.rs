@@ -58,8 +58,14 @@ impl Session {
             self.lock_timeout,
         );
         let mut ctx = ExecCtx::new(&self.info, &[], cancel, &self.write_flag, txn);
-        Box::pin(check_deferred(&mut ctx, replanned.as_ref().unwrap_or(&open.deferred), commits))
-            .await
+        let deferred = replanned.as_ref().unwrap_or(&open.deferred);
+        let Err(error) = Box::pin(check_deferred(&mut ctx, deferred, commits)).await else {
+            return Ok(());
+        };
+        drop(ctx);
+        let tables = deferred.tables_of(error.fields().constraint.as_deref());
+        self.audit_shown_row(&error, tables.into_iter());
+        Err(error)
     }
 
     pub(super) async fn set_constraints(

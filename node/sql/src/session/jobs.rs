@@ -62,6 +62,7 @@ impl Session {
         let ids = ids.map_err(|error| error.with_position(control.pos.0))?;
         for id in &ids {
             self.check_controls(*id).await?;
+            self.info.effects.mark_published();
             self.info.node.control_job(*id, control.command).await?;
         }
         let verb = match control.command {

@@ -207,3 +207,28 @@ fn a_revalidation_records_its_refusal_and_no_access() {
     assert!(block_on(alice.revalidate(&prepared, &flag)).is_err());
     assert_eq!(records(&cluster).matches("statement_denied").count(), 1);
 }
+
+#[test]
+fn the_error_of_a_deferred_key_counts_as_a_read() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE TABLE p (s TEXT PRIMARY KEY); INSERT INTO p VALUES ('secret');
+         CREATE TABLE c (s TEXT REFERENCES p DEFERRABLE INITIALLY DEFERRED);
+         INSERT INTO c TABLE p; ALTER TABLE p AUDIT SET READ; BEGIN; DELETE FROM p",
+    );
+    assert!(!records(&cluster).contains("table_access"));
+    assert_eq!(code(&mut root, "COMMIT"), "23503");
+    assert!(records(&cluster).contains("table_access, Objects: [defaultdb.public.p]"));
+}
+
+#[test]
+fn a_failed_change_of_a_connection_is_recorded_without_its_secret() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "CREATE EXTERNAL CONNECTION c AS 'memory://c'");
+    let again = "CREATE EXTERNAL CONNECTION c AS 'memory://c?AWS_SECRET_ACCESS_KEY=s3cret'";
+    let code = code(&mut root, again);
+    let [trail, _] = cluster.audit_log.take().unwrap();
+    let last = trail.lines.lines().last().unwrap();
+    assert!(last.contains(&format!("\"{code}\"")) && !last.contains("s3cret"), "{last}");
+}

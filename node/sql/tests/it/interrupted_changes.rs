@@ -27,6 +27,7 @@ fn final_state(cluster: &Cluster) -> Vec<String> {
         "SELECT relname FROM pg_class WHERE relname IN ('t', 'u', 'i', 'j') ORDER BY 1",
         "SELECT datname FROM pg_database ORDER BY 1",
         "SELECT * FROM t",
+        "SHOW EXTERNAL CONNECTIONS",
     ];
     let state = queries.map(|query| match block_on(run(&mut session, query)) {
         Ok(result) => format!("{:?}", result.rows),
@@ -45,6 +46,7 @@ fn a_cancelled_change_reports_57014_only_if_it_has_no_effect() {
         "ALTER TABLE t RENAME TO u",
         "CREATE DATABASE d",
         "DROP INDEX i",
+        "CREATE EXTERNAL CONNECTION c AS 'memory://c'",
     ] {
         for polls in (0..).step_by(3) {
             let cluster = cluster();
