@@ -18,7 +18,7 @@ pub(super) struct OutputBatch {
 
 impl OutputBatch {
     pub(super) fn new(ctx: &ExecCtx<'_>) -> Self {
-        Self { rows: Vec::new(), bytes: 0, limits: ctx.limits }
+        Self { rows: Vec::new(), bytes: 0, limits: *ctx.limits }
     }
 
     /// Adds a row. Fails if that row alone exceeds the statement's memory limit.

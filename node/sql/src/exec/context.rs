@@ -29,7 +29,7 @@ pub(crate) struct ExecCtx<'a> {
     /// The last environment that was made for an owner.
     owner_env: Option<(RoleId, Arc<Env>)>,
     pub(crate) params: &'a [Datum],
-    pub(crate) limits: Limits,
+    pub(crate) limits: &'a Limits,
     pub(crate) cancel: &'a CancelFlag,
     pub(crate) write_flag: &'a WriteFlag,
     pub(crate) txn: StatementTxn<'a>,
@@ -75,7 +75,7 @@ impl<'a> ExecCtx<'a> {
         txn: StatementTxn<'a>,
     ) -> Self {
         Self {
-            limits: info.node.limits,
+            limits: &info.node.limits,
             info,
             replaced_env: None,
             owner_env: None,
@@ -142,7 +142,7 @@ impl<'a> ExecCtx<'a> {
         let own = held.bytes().saturating_add(bytes);
         let fits = !self.info.node.temp.is_enabled()
             || own <= self.limits.spill_bytes
-                && (own <= spill_allowance(&self.limits)
+                && (own <= spill_allowance(self.limits)
                     || self.account.try_resize_to(self.reserved().saturating_add(bytes)));
         if fits {
             self.hold(held, bytes)?;
@@ -181,7 +181,7 @@ impl<'a> ExecCtx<'a> {
 
     /// Returns the number of keys for the next lookup in the table that the statement writes.
     pub(super) fn next_lookup(&mut self) -> usize {
-        self.lookups.next(&self.limits)
+        self.lookups.next(self.limits)
     }
 
     pub(super) fn hold_row(&mut self, row: &[Datum]) -> Result<()> {

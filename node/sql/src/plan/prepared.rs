@@ -61,6 +61,8 @@ pub(crate) struct CachedPlan {
 /// The tables that a plan uses, and the privileges that it needs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PlanTables {
+    /// Whether one of them has an audit setting in the plan's catalog.
+    pub(crate) is_audited: bool,
     /// The uses, sorted.
     pub(crate) uses: Arc<[TableUse]>,
     /// The needs. Sessions share plans, so each execution checks them.
@@ -87,7 +89,10 @@ impl PlanTables {
             targets.filter(|it| it.state == DescState::Creating).max_by_key(|it| it.modified);
         let tables = || uses.iter().filter_map(|it| catalog.table_by_id(it.table));
         let offline = uses.iter().filter_map(|it| catalog.offline_table_of(it.table));
+        let needed = needs.relations().filter_map(|(id, _)| catalog.table_by_id(id));
+        let is_audited = tables().chain(needed).any(|table| table.acl.audited.is_some());
         Self {
+            is_audited,
             modified: tables().map(|table| table.modified).max().unwrap_or(0),
             offline: offline.map(|table| table.modified).collect(),
             paused: tables().filter(|table| table.is_paused()).map(|table| table.id).collect(),

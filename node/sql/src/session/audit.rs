@@ -169,6 +169,14 @@ impl Session {
     /// Records the audited accesses of a plan before it runs. `planned` is the plan's catalog,
     /// which may be a past one.
     pub(super) fn audit_accesses(&mut self, planned: &CatalogData, tables: &PlanTables) {
+        let is_current = self.rights_catalog.as_deref().is_some_and(|it| std::ptr::eq(it, planned));
+        if is_current
+            && !tables.is_audited
+            && self.audit.published.is_none()
+            && self.audit.of_roles == Audited::default()
+        {
+            return;
+        }
         // The actions of foreign keys need no privilege.
         let written = tables.uses.iter().filter(|it| it.writes).map(|it| (it.table, 0));
         self.record_accesses(planned, tables.needs.relations().chain(written));

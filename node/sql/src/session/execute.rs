@@ -103,8 +103,10 @@ impl Session {
                     result.parameters.extend(self.end_variable_scope(ScopeEnd::Commit));
                 }
                 // Pending reports are older, so they go first.
-                result.parameters.splice(0..0, self.pending_parameters.drain(..));
-                result.notices.splice(0..0, self.pending_notices.drain(..));
+                if !self.pending_parameters.is_empty() || !self.pending_notices.is_empty() {
+                    result.parameters.splice(0..0, self.pending_parameters.drain(..));
+                    result.notices.splice(0..0, self.pending_notices.drain(..));
+                }
                 if let Some(measured) = &mut measured {
                     (measured.rows, measured.failed) = (result.row_count(), false);
                 }

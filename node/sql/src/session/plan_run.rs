@@ -47,6 +47,11 @@ fn explain_result(info: &SessionInfo, lines: &[String]) -> ExecResult {
     ExecResult { rows, tag: "EXPLAIN".to_owned(), ..ExecResult::default() }
 }
 
+/// Returns a command tag with its number of rows. Most statements have one, and skip the formatter.
+fn counted_tag(command: &str, rows: usize) -> String {
+    if rows == 1 { [command, " 1"].concat() } else { format!("{command} {rows}") }
+}
+
 impl PlanRun<'_> {
     /// Runs a plan. An autocommit statement also commits, unless it returns a partial result. Any
     /// other gets the `deferred` checks of its transaction.
@@ -124,7 +129,7 @@ impl PlanRun<'_> {
         self.info.node.count_changed_rows(&rules.target.table, count as u64);
         Ok(ExecResult {
             rows,
-            tag: format!("{tag} {count}"),
+            tag: counted_tag(tag, count),
             committed: self.autocommit,
             ..ExecResult::default()
         })
@@ -190,7 +195,7 @@ impl PlanRun<'_> {
         kv_slot: &mut Option<Txn>,
     ) -> Result<PlanResult> {
         let selected = |rows: Vec<Row>, memory| {
-            let tag = format!("SELECT {}", rows.len());
+            let tag = counted_tag("SELECT", rows.len());
             ExecResult { rows, tag, memory, ..ExecResult::default() }
         };
         let mut ctx = self.ctx(kv_slot)?;

@@ -55,7 +55,7 @@ impl ScanOp<'_> {
         let wanted = left.and_then(|left| usize::try_from(left).ok()).unwrap_or(usize::MAX);
         let filters_first = self.locks_after_filter();
         let most =
-            self.lookups.next(&ctx.limits).min(if filters_first { usize::MAX } else { wanted });
+            self.lookups.next(ctx.limits).min(if filters_first { usize::MAX } else { wanted });
         let keys: Vec<Key> = self.join_state()?.keys.iter().take(most).cloned().collect();
         if keys.is_empty() {
             return Ok(Vec::new());

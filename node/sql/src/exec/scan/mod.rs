@@ -181,9 +181,9 @@ impl<'p> ScanOp<'p> {
     ) -> Result<Vec<KeyValue>> {
         let ranges = spans.iter().rev().take_while(|span| !span.is_point());
         let count = match ranges.take(self.span_batch).count() {
-            count @ 2.. => count
-                .min(self.lookups.next(&ctx.limits))
-                .min(usize::try_from(rows).unwrap_or(count)),
+            count @ 2.. => {
+                count.min(self.lookups.next(ctx.limits)).min(usize::try_from(rows).unwrap_or(count))
+            }
             count => count,
         };
         let (bytes, reverse) = (ctx.limits.scan_bytes, self.scan.reverse);
@@ -387,7 +387,7 @@ impl<'p> ScanOp<'p> {
         // Until a row has been found, the size of the next response cannot be estimated.
         if prefetch && self.lookups.largest > 0 && behind.last().is_some_and(Span::is_point) {
             let next = self.next_keys(ctx, behind);
-            let budget = Some(LookupSizer::budget(&ctx.limits));
+            let budget = Some(LookupSizer::budget(ctx.limits));
             self.prefetched_keys = ctx
                 .txn
                 .read_ahead(build_gets(&next, self.scan.lock), budget)?
@@ -407,7 +407,7 @@ impl<'p> ScanOp<'p> {
     /// Returns the point keys at the end of `spans` that the next request looks up.
     fn next_keys(&mut self, ctx: &ExecCtx<'_>, spans: &[Span]) -> Vec<Bytes> {
         let points = spans.iter().rev().take_while(|span| span.is_point());
-        let most = self.prefetched_keys.take().unwrap_or_else(|| self.lookups.next(&ctx.limits));
+        let most = self.prefetched_keys.take().unwrap_or_else(|| self.lookups.next(ctx.limits));
         points.take(most).map(|span| span.start.clone()).collect()
     }
 
@@ -419,7 +419,7 @@ impl<'p> ScanOp<'p> {
         keys: &[Bytes],
         lock: Option<RowLock>,
     ) -> Result<Option<Vec<KeyValue>>> {
-        let (batch, budget) = (build_gets(keys, lock), LookupSizer::budget(&ctx.limits));
+        let (batch, budget) = (build_gets(keys, lock), LookupSizer::budget(ctx.limits));
 
         let mut reply =
             match ctx.txn.look_up(batch, self.wait_policy, &self.scan.table, budget).await? {
@@ -526,7 +526,7 @@ impl<'p> ScanOp<'p> {
     ) -> Result<Vec<Row>> {
         let mut rows = Vec::new();
         while rows.len() < wanted && !passing.is_empty() {
-            let most = self.lookups.next(&ctx.limits).min(wanted - rows.len());
+            let most = self.lookups.next(ctx.limits).min(wanted - rows.len());
             let (chunk, behind) = passing.split_at(most.min(passing.len()));
             let Some(found) = self.look_up(ctx, chunk).await? else { continue };
             passing = behind;

@@ -112,7 +112,7 @@ impl ParallelReader {
 
     /// Chooses the lanes of the next round, and returns their indexes.
     async fn choose_lanes(&mut self, ctx: &ExecCtx<'_>) -> Result<Vec<usize>> {
-        let width = self.width.min(self.sizer.next(&ctx.limits));
+        let width = self.width.min(self.sizer.next(ctx.limits));
         self.width = self.width.saturating_mul(4);
         let is_limited = matches!(self.demand, Demand::Limited(_));
         let mut long_lanes = if is_limited { 1 } else { ctx.limits.scan_ranges };
@@ -162,7 +162,7 @@ impl ParallelReader {
     /// Sets the requests of the next round.
     async fn plan_round(&mut self, ctx: &ExecCtx<'_>) -> Result<()> {
         let chosen = self.choose_lanes(ctx).await?;
-        let limits = &ctx.limits;
+        let limits = ctx.limits;
         let share = limits.scan_bytes.saturating_mul(2).div_ceil(chosen.len().max(2) as u64);
         let parts = chosen.len().div_ceil(limits.scan_ranges).max(1) as u64;
         let max_rows = match self.demand {

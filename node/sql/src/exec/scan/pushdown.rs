@@ -129,7 +129,7 @@ impl<'p> ScanOp<'p> {
                 return Ok(None);
             }
         }
-        let limits = &ctx.limits;
+        let limits = ctx.limits;
         let most =
             if self.feeds_aggregate() { limits.aggregate_batch_rows } else { limits.batch_rows };
         let mut rows = Vec::with_capacity(pushed.page.rows.len().min(most));

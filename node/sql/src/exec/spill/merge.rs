@@ -145,7 +145,7 @@ impl<'p> OrderedEntries<'p> {
 
 /// Returns the memory for the inputs of a merge: their blocks, and as much again for their rows.
 fn merge_budget(ctx: &ExecCtx<'_>) -> usize {
-    2 * spill_allowance(&ctx.limits)
+    2 * spill_allowance(ctx.limits)
 }
 
 /// Returns the number of leading runs that can be merged at once. Large rows lower it down to two.

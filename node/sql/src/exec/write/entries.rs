@@ -51,8 +51,8 @@ impl IndexWriter {
         let (table, format) = (&self.layout, &ctx.info.env.format);
         let row = &*RowConversion::apply_if(self.conversion.as_deref(), row)?;
         let Some(index) = &self.index else {
-            let key = checked_row_key(&ctx.limits, table, row, format)?;
-            let value = checked_row_value(&ctx.limits, table, &key, row, format)?;
+            let key = checked_row_key(ctx.limits, table, row, format)?;
+            let value = checked_row_value(ctx.limits, table, &key, row, format)?;
             let unique_part = match table.has_listed_prefixes() {
                 true => encode_declared_key(table, row),
                 false => key.slice(self.prefixes.first().map_or(0, Vec::len)..),

@@ -131,7 +131,7 @@ impl ExecCtx<'_> {
                 .with_hint("Add the value to a partition with ALTER TABLE ... PARTITION BY.")
                 .with_table(&table.name));
         }
-        checked_row_key(&self.limits, table, row, &self.info.env.format)
+        checked_row_key(self.limits, table, row, &self.info.env.format)
     }
 }
 

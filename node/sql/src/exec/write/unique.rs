@@ -58,7 +58,7 @@ pub(super) async fn lock_rows(
     let per_batch = (ctx.limits.lookup_keys / identities.len().max(1)).max(1);
     let mut bytes = 0;
     for prefixes in table.declared_key_prefixes().chunks(per_batch) {
-        if found.len() > 1 && bytes > LookupSizer::budget(&ctx.limits) {
+        if found.len() > 1 && bytes > LookupSizer::budget(ctx.limits) {
             return Ok(None);
         }
         let mut keys: Vec<Key> = Vec::with_capacity(prefixes.len() * identities.len());
@@ -112,7 +112,7 @@ pub(super) async fn lock_keys(
     for key in keys {
         batch.get_locked(key.clone(), LockStrength::LockExclusive, true);
     }
-    let budget = LookupSizer::budget(&ctx.limits);
+    let budget = LookupSizer::budget(ctx.limits);
     let mut reply = match ctx.txn.look_up(batch, Some(RowLock::WRITE), table, budget).await? {
         LookupResult::Found(reply) => reply,
         LookupResult::OverBudget(largest) => {

@@ -332,7 +332,7 @@ async fn look_up<T>(
     keys: Vec<(Key, T)>,
     mut visit: impl FnMut(&ExecCtx<'_>, Key, T, Option<Bytes>) -> Result<()>,
 ) -> Result<()> {
-    let (mut keys, budget) = (keys.into_iter(), LookupSizer::budget(&ctx.limits));
+    let (mut keys, budget) = (keys.into_iter(), LookupSizer::budget(ctx.limits));
     while !keys.as_slice().is_empty() {
         let (mut batch, count) = (Batch::new(), ctx.next_lookup());
         keys.as_slice().iter().take(count).for_each(|(key, _)| batch.get(key.clone()));

@@ -25,7 +25,7 @@ impl RowWriter<'_> {
         key: Key,
         row: &[Datum],
     ) -> Result<NewKeys> {
-        let value = checked_row_value(&ctx.limits, self.0, &key, row, &ctx.info.env.format)?;
+        let value = checked_row_value(ctx.limits, self.0, &key, row, &ctx.info.env.format)?;
         ctx.txn.insert(key, value).await
     }
 
@@ -36,7 +36,7 @@ impl RowWriter<'_> {
         key: Key,
         row: &[Datum],
     ) -> Result<()> {
-        let value = checked_row_value(&ctx.limits, self.0, &key, row, &ctx.info.env.format)?;
+        let value = checked_row_value(ctx.limits, self.0, &key, row, &ctx.info.env.format)?;
         ctx.txn.put(key, value).await
     }
 
