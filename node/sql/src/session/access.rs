@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crdb_auth::Verifier;
-use crdb_sqlfront::ast::{AccessStatement, OptionValue, RoleSpec, Statement};
-use crdb_sqlfront::{Parsed, ast};
+use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::{AccessStatement, OptionValue, Statement};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::login::variable_change;
@@ -12,9 +12,9 @@ use super::utility::tagged;
 use super::{CancelFlag, ExecResult, Notice, Session, Severity, literal_text};
 use crate::analyze::statement_needs;
 use crate::catalog::role::{ROOT_ROLE, undefined_role};
-use crate::catalog::{CatalogData, NO_ROLE, Need, denied};
+use crate::catalog::{CatalogData, NO_ROLE, denied};
 use crate::context::Params;
-use crate::schema::{AccessNotice, RoleChange, resolve_role};
+use crate::schema::{AccessNotice, RoleChange};
 
 impl Session {
     /// Takes the session's rights from `catalog`, which must be the current one.
@@ -104,10 +104,6 @@ impl Session {
                 let default = Some(variable_change(name.as_deref(), value, role.is_some())?);
                 RoleChange { default, ..RoleChange::default() }
             }
-            AccessStatement::DropOwned { roles, behavior } => {
-                result.notices = self.drop_owned_relations(roles, *behavior, cancel).await?;
-                RoleChange::default()
-            }
             _ => RoleChange::default(),
         };
         let event = self.access_event(statement);
@@ -191,70 +187,6 @@ impl Session {
         let node = &self.info.node.env;
         let salt = u128::from(node.random_u64()) << 64 | u128::from(node.random_u64());
         Ok(Verifier::new(password, salt.to_be_bytes()))
-    }
-
-    /// Drops the relations, types and schemas that `roles` own in the current database.
-    async fn drop_owned_relations(
-        &mut self,
-        roles: &[RoleSpec],
-        behavior: ast::DropBehavior,
-        cancel: &CancelFlag,
-    ) -> Result<Vec<Notice>> {
-        let mut notices = Vec::new();
-        for kind in ["view", "table", "sequence", "type", "schema"] {
-            let catalog = self.begin_statement().await?.data();
-            let (names, if_exists) = (self.owned_relations(&catalog, roles, kind)?, true);
-            let statement = match kind {
-                _ if names.is_empty() => continue,
-                "schema" => Statement::DropSchema(ast::DropSchema { names, if_exists, behavior }),
-                "view" => Statement::View(Box::new(ast::ViewStatement::Drop {
-                    names,
-                    if_exists,
-                    behavior,
-                })),
-                "type" => Statement::Type(Box::new(ast::TypeStatement::Drop {
-                    names,
-                    if_exists,
-                    behavior,
-                })),
-                "table" => Statement::DropTable(ast::DropTable { names, if_exists, behavior }),
-                _ => Statement::DropSequence(ast::DropSequence { names, if_exists, behavior }),
-            };
-            let parsed = Parsed { text: statement.to_string(), statement, placeholders: 0 };
-            notices.extend(Box::pin(self.change_schema(&parsed, cancel)).await?.notices);
-        }
-        Ok(notices)
-    }
-
-    fn owned_relations(
-        &self,
-        catalog: &CatalogData,
-        roles: &[RoleSpec],
-        kind: &str,
-    ) -> Result<Vec<ast::ObjectName>> {
-        let env = &self.info.env;
-        let owners = roles.iter().map(|it| resolve_role(env, &catalog.roles, &env.rights, it));
-        let owners = owners.collect::<Result<Vec<_>>>()?;
-        env.rights.check(&owners.iter().copied().map(Need::Member).collect::<Vec<_>>())?;
-        if owners.contains(&ROOT_ROLE) {
-            return Err(SqlError::new(
-                SqlState::DEPENDENT_OBJECTS,
-                "cannot drop objects owned by role root because they are required by the database \
-                 system",
-            ));
-        }
-        let objects =
-            catalog.database(&env.database).into_iter().flat_map(|it| catalog.objects(it.id));
-        let found = objects.filter_map(|it| catalog.object(it));
-        let owned = found.filter(|it| it.noun() == kind && owners.contains(&it.acl.owner()));
-        let names = owned.filter(|it| !env.path.is_foreign(catalog, it.schema));
-        let names = names.filter_map(|it| match kind {
-            // The initial schema belongs to its database.
-            "schema" => (it.schema != it.database).then(|| vec![it.name]),
-            _ => Some(vec![catalog.schema_name(it.schema), it.name]),
-        });
-        let parts = names.map(|it| it.into_iter().map(ast::Ident::synthetic).collect());
-        Ok(parts.map(|parts| ast::ObjectName { parts }).collect())
     }
 }
 

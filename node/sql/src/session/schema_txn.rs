@@ -7,6 +7,7 @@ use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_sqlfront::ast::Statement;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::retry::RetryState;
 use super::run::read_only_error;
 use super::txn::{is_retryable, no_transaction};
 use super::utility::schema_change;
@@ -134,6 +135,24 @@ impl Session {
             self.open(self.defaults, false);
         }
         self.lend_txn(cancel).await.map(|()| is_new)
+    }
+
+    /// Rolls back the transaction that a statement has opened for itself, and backs off. Returns
+    /// `error` instead if it is no conflict, or if the retries are used up.
+    pub(super) async fn roll_back_for_retry(
+        &mut self,
+        error: SqlError,
+        retries: &mut RetryState,
+    ) -> Result<()> {
+        if !is_retryable(&error) && error.code != SqlState::SERIALIZATION_FAILURE {
+            return Err(error);
+        }
+        let changed = self.rollback_open().await;
+        self.pending_parameters.extend(changed);
+        retries.record_failure(self, &error).map_err(|_| error)?;
+        self.info.effects.changed_objects.lock().clear();
+        retries.back_off(self).await;
+        Ok(())
     }
 
     /// Lends the open transaction, if there is one, to the schema change that follows. The next

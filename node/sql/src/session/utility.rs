@@ -6,6 +6,7 @@ use crdb_value::names::quote_ident;
 use crdb_value::{Result, Retry, SqlError, SqlState};
 use futures::FutureExt as _;
 
+use super::drop_owned::DropOwned;
 use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, literal_text};
 use crate::analyze::undefined_database;
 use crate::catalog::Need;
@@ -92,7 +93,13 @@ impl Session {
             {
                 Box::pin(self.create_table_atomically(parsed, create, params, cancel)).await
             }
-            Statement::Access(access) => Box::pin(self.change_access(access, params, cancel)).await,
+            Statement::Access(access) => match &**access {
+                ast::AccessStatement::DropOwned { roles, behavior } => {
+                    let drop = DropOwned { access, roles, behavior: *behavior, params, cancel };
+                    Box::pin(self.drop_owned(drop)).await
+                }
+                _ => Box::pin(self.change_access(access, params, cancel)).await,
+            },
             Statement::SetConstraints(set) => Box::pin(self.set_constraints(set, cancel)).await,
             Statement::ControlJobs(control) => {
                 Box::pin(self.control_jobs(control, params, cancel)).await
