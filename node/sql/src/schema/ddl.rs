@@ -54,10 +54,11 @@ impl SqlNode {
                         .collect();
                     edits.drop_views_of(table.id, &table.described(), cascade)?;
                     edits.drop_foreign_keys(&keys, &format!("table {}", table.name), cascade)?;
-                    edits.drop_sequences(
-                        &snapshot.owned_sequences(table).map(|it| &**it).collect::<Vec<_>>(),
-                        cascade,
-                    )?;
+                    let owned = Vec::from_iter(snapshot.owned_sequences(table).map(|it| &**it));
+                    if !cascade {
+                        edits.await_new_defaults(&owned)?;
+                    }
+                    edits.drop_sequences(&owned, cascade)?;
                 }
                 Ok(edits.decide(tables.into_keys().collect::<Vec<_>>()))
             })

@@ -63,6 +63,11 @@ fn find<'a>(
     found.map(|it| Ok(&**it.check(rights, access)?)).transpose()
 }
 
+/// Returns the fields that locate the counter of a sequence, and give its value a meaning.
+fn counter_rules(it: &SequenceDesc) -> impl PartialEq + use<> {
+    (it.id, it.restarts, it.increment, it.min, it.max, it.cycle)
+}
+
 impl SqlNode {
     /// Runs CREATE SEQUENCE, and returns the notices.
     pub(crate) async fn create_sequence(
@@ -104,7 +109,7 @@ impl SqlNode {
     }
 
     /// Runs ALTER SEQUENCE. Returns false, and changes nothing, if it needs a transaction's locks
-    /// and the session has none open.
+    /// and the session has none open, or if the sequence has changed during a wait.
     pub(crate) async fn try_alter_sequence(
         &self,
         info: &SessionInfo,
@@ -112,7 +117,7 @@ impl SqlNode {
         options: &ast::SequenceOptions,
     ) -> Result<bool> {
         let (txn, mut locked) = (info.schema_txn(), None);
-        let ((last, is_called), copies_counter) = loop {
+        let ((last, is_called), copies_counter, known) = loop {
             let catalog = info.pin_catalog().await?;
             let old = find(&catalog, &info.rights_at(&catalog), name, Access::Owner)?;
             let old = old.ok_or_else(|| undefined_table(&name.shown))?.clone();
@@ -126,7 +131,7 @@ impl SqlNode {
                 && (new.increment != old.increment
                     || txn.is_some() && bounds(&new) != bounds(&old));
             if !copies_counter || !is_published || locked.replace(old.id) == Some(old.id) {
-                break (self.sequence_state(&old).await?, copies_counter);
+                break (self.sequence_state(&old).await?, copies_counter, counter_rules(&old));
             }
             let Some(txn) = &txn else { return Ok(false) };
             for id in old.pinned_ids() {
@@ -139,7 +144,16 @@ impl SqlNode {
             .apply_change(info, |snapshot, _| {
                 let old = find(snapshot, &info.rights_at(snapshot), name, Access::Owner)?;
                 let old = old.ok_or_else(|| undefined_table(&name.shown))?;
+                if counter_rules(old) != known {
+                    return Ok(Decision::Done(None));
+                }
                 let new = apply_options(info, snapshot, old, options)?;
+                // A running ALTER TABLE has already chosen the sequences that it drops or changes.
+                let owners = [old.owner, new.owner].into_iter().flatten();
+                let mut owners = owners.filter_map(|it| snapshot.table_by_id(it.table));
+                if let Some(table) = owners.find(|it| it.elements.pending_alteration().is_some()) {
+                    return Ok(Decision::WaitFor(vec![table.id]));
+                }
                 check_owner(snapshot, old, &new)?;
                 if options.restart.is_none() && !new.contains(last.into()) {
                     let message = format!(
@@ -154,9 +168,10 @@ impl SqlNode {
                     Some(value) => change.put_restarted(snapshot, &new, value),
                     None => change.put_sequence(snapshot, new.clone()),
                 }
-                Ok(Decision::Publish(change, new))
+                Ok(Decision::Publish(change, Some(new)))
             })
             .await?;
+        let Some(new) = new else { return Ok(false) };
         applied.wait_for_nodes(self).await?;
         if let Some(value) = restart(&new).filter(|_| !switches) {
             self.restart_sequence(info, &new, (value, false)).await?;
@@ -207,7 +222,12 @@ impl SqlNode {
                         .iter()
                         .take(at)
                         .any(|it| (it.schema, &it.name) == (name.schema, &name.name)) => {}
-                    Some(sequence) => edits.drop_sequences(&[sequence], cascade)?,
+                    Some(sequence) => {
+                        if !cascade {
+                            edits.await_new_defaults(&[sequence])?;
+                        }
+                        edits.drop_sequences(&[sequence], cascade)?;
+                    }
                     None if if_exists => edits.notices.push(format!("{missing}, skipping")),
                     None => return Err(SqlError::new(SqlState::UNDEFINED_TABLE, missing)),
                 }

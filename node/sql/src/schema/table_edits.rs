@@ -128,6 +128,21 @@ impl<'a> TableEdits<'a> {
         Ok(())
     }
 
+    /// Makes the drop of sequences of one database wait for each ALTER TABLE that is about to use
+    /// one in a default.
+    pub(super) fn await_new_defaults(&mut self, sequences: &[&SequenceDesc]) -> Result<()> {
+        let (snapshot, Some(first)) = (self.snapshot, sequences.first()) else { return Ok(()) };
+        for table in snapshot.tables(first.database) {
+            let Some(work) = table.elements.pending_alteration() else { continue };
+            let target = work.target()?;
+            let mut used = target.columns.iter().flat_map(|it| &it.sequences);
+            if !self.is_dropped(table) && used.any(|id| sequences.iter().any(|it| it.id == *id)) {
+                self.awaited.extend([table.id]);
+            }
+        }
+        Ok(())
+    }
+
     /// Drops sequences of one database with the defaults that call them. Without `cascade`, fails
     /// if a table that stays has such a default.
     pub(super) fn drop_sequences(

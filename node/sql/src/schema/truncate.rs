@@ -19,18 +19,25 @@ use crate::context::{PublishedChange, SessionInfo};
 use crate::node::SqlNode;
 use crate::schema_txn::LockWaitPolicy;
 
+/// Finds the tables of a TRUNCATE in a catalog version, unless its statement has to start over.
+type FindTargets<'a> = &'a (dyn Fn(&Snapshot) -> Result<Option<Vec<Arc<TableDesc>>>> + Sync);
+
 impl SqlNode {
     /// Runs TRUNCATE for several tables at once. With `restarts`, which needs `Version::V0_2`, the
-    /// catalog version that empties them also restarts their sequences.
+    /// catalog version that empties them also restarts their sequences. Returns false, without an
+    /// effect, if `targets` finds none.
     pub(crate) async fn truncate_tables(
         &self,
         info: &SessionInfo,
-        names: &[TableName],
+        targets: FindTargets<'_>,
         restarts: bool,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let started = self.clock.wall_nanos();
         loop {
-            let (tables, version) = self.take_offline(info, names, restarts).await?;
+            let (tables, version) = self.take_offline(info, targets, restarts).await?;
+            if tables.is_empty() {
+                return Ok(false);
+            }
             let ids = Vec::from_iter(tables.iter().map(|it| it.id));
             if let Some(error) = Box::pin(self.wait_within_lock_timeout(info, &ids)).await?
                 && Box::pin(self.undo_truncation(&ids, version)).await?
@@ -50,7 +57,7 @@ impl SqlNode {
             });
             // A locked sequence may have undone it, or the interruption of a concurrent TRUNCATE.
             if !has_old_rows {
-                return Ok(());
+                return Ok(true);
             }
             self.pause_for_change(started).await?;
         }
@@ -60,12 +67,14 @@ impl SqlNode {
     async fn take_offline(
         &self,
         info: &SessionInfo,
-        names: &[TableName],
+        targets: FindTargets<'_>,
         restarts: bool,
     ) -> Result<(Vec<Arc<TableDesc>>, u64)> {
         let decide = |snapshot: &Snapshot, now| {
-            let (mut edits, rights) = (TableEdits::new(snapshot, now), info.rights_at(snapshot));
-            let tables = truncated_tables(snapshot, &rights, names, false)?;
+            let Some(tables) = targets(snapshot)? else {
+                return Ok(Decision::Done((Vec::new(), Vec::new())));
+            };
+            let mut edits = TableEdits::new(snapshot, now);
             if tables.iter().any(|it| it.state == DescState::Creating || it.elements.job.is_some())
             {
                 return Ok(Decision::Wait);

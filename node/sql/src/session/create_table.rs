@@ -6,21 +6,23 @@
 //!
 //! Other sessions therefore see the table with all its rows, or not at all.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_proto::kv::Isolation;
 use crdb_sqlfront::ast::{CreateTable, Statement};
 use crdb_sqlfront::{Parsed, ast};
-use crdb_value::{Result, SqlError, SqlState, SqlType};
+use crdb_value::{Result, SqlState, SqlType};
 
 use super::ddl::with_notices;
 use super::retry::RetryState;
-use super::txn::{Modes, is_retryable};
+use super::txn::Modes;
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::{new_name, new_table};
 use crate::catalog::acl::CREATE;
 use crate::catalog::{Access, CatalogData};
 use crate::context::Params;
+use crate::kv::retry_error;
 use crate::plan::Prepared;
 
 /// One execution of a CREATE TABLE.
@@ -30,6 +32,16 @@ struct Creation<'a> {
     create: &'a CreateTable,
     params: Params<'a>,
     cancel: &'a CancelFlag,
+}
+
+/// A column from which a query may take the name and the type of an output.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct UsedColumn {
+    table: u64,
+    id: u32,
+    name: String,
+    type_oid: u32,
+    typmod: i32,
 }
 
 impl Session {
@@ -47,12 +59,9 @@ impl Session {
         let can_retry = self.txn.is_none();
         loop {
             match self.attempt_creation(creation).await {
-                Err(error) if can_retry && is_conflict(&error) => {
-                    let changed = self.rollback_open().await;
-                    self.pending_parameters.extend(changed);
+                Err(error) if can_retry => {
+                    self.roll_back_for_retry(error, &mut retries).await?;
                     self.pending_notices.truncate(notices);
-                    retries.record_failure(self, &error).map_err(|_| error)?;
-                    retries.back_off(self).await;
                 }
                 outcome => return outcome,
             }
@@ -91,6 +100,7 @@ impl Session {
         query: Option<&Prepared>,
     ) -> Result<ExecResult> {
         let Creation { parsed, create, params, cancel } = creation;
+        let sources = query.map(|it| self.used_columns(it)).unwrap_or_default();
         self.begin_statement().await?;
         self.prepare_persistence(&parsed.statement).await?;
         let catalog = self.begin_statement().await?.data();
@@ -116,7 +126,27 @@ impl Session {
         let insert = self.plan_part(creation, insert_into(table, source.query.clone())).await?;
         let filled = self.run_in_transaction(&insert, params.values, cancel, usize::MAX).await?;
         let tag = filled.into_complete()?.tag.replace("INSERT 0", "SELECT");
+        // The INSERT may have waited for a change of its sources.
+        if !sources.is_subset(&self.used_columns(&insert)) {
+            return Err(retry_error("the columns of the query have changed"));
+        }
         Ok(ExecResult { tag, ..created })
+    }
+
+    /// Returns the columns of the tables of the statement that was planned or run last.
+    fn used_columns(&self, prepared: &Prepared) -> BTreeSet<UsedColumn> {
+        let (plan, catalog) = (prepared.plan(), self.info.env.catalog.as_deref());
+        let tables = plan.tables.uses.iter().filter_map(|it| catalog?.table_by_id(it.table));
+        let columns = tables.flat_map(|table| {
+            table.columns.iter().filter(|it| it.is_public()).map(|it| UsedColumn {
+                table: table.id,
+                id: it.id,
+                name: it.name.clone(),
+                type_oid: it.spec.ty.oid(),
+                typmod: it.spec.typmod,
+            })
+        });
+        columns.collect()
     }
 
     /// Plans a statement that has the text and the parameters of the CREATE TABLE.
@@ -131,10 +161,6 @@ impl Session {
         let snapshot = self.begin_statement().await?;
         self.analyze(&snapshot, &Arc::new(part), &types).map(Arc::new)
     }
-}
-
-fn is_conflict(error: &SqlError) -> bool {
-    is_retryable(error) || error.code == SqlState::SERIALIZATION_FAILURE
 }
 
 /// Returns the INSERT that fills a new table.

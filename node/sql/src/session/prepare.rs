@@ -358,8 +358,13 @@ pub(super) fn check_truncated(
     if !truncates || plan.tables.uses.iter().all(|it| !it.writes || is_checked(it.table)) {
         return Ok(());
     }
-    let message = "restart transaction: a new foreign key references a truncated table";
-    Err(SqlError::new(SqlState::SERIALIZATION_FAILURE, message))
+    Err(changed_keys_error())
+}
+
+/// Returns the error for a TRUNCATE that has chosen its tables by outdated foreign keys.
+pub(super) fn changed_keys_error() -> SqlError {
+    let message = "restart transaction: the foreign keys to a truncated table have changed";
+    SqlError::new(SqlState::SERIALIZATION_FAILURE, message)
 }
 
 pub(super) fn is_changed_columns(error: &SqlError) -> bool {

@@ -327,8 +327,10 @@ impl Session {
             let again = self.analyze(&snapshot, &prepared.parsed, &given)?;
             super::prepare::check_columns(prepared, again.columns.as_deref())?;
             let (old, plan) = (plan, again.plan.into_inner());
-            let was_written = |id| old.tables.uses.iter().any(|it| it.writes && it.table == id);
-            super::prepare::check_truncated(prepared, &plan, was_written)?;
+            for (one, other) in [(&plan, &old), (&old, &plan)] {
+                let writes = |id| other.tables.uses.iter().any(|it| it.writes && it.table == id);
+                super::prepare::check_truncated(prepared, one, writes)?;
+            }
             // Save the plan for the next execution.
             prepared.replace_plan(Arc::clone(&plan));
             let is_locked =

@@ -8,20 +8,31 @@ use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, SqlState};
 
 use super::ddl::with_notices;
-use super::prepare::check_truncated;
+use super::prepare::{changed_keys_error, check_truncated};
 use super::txn::is_retryable;
 use super::{CancelFlag, ExecResult, Session};
 use crate::catalog::{
-    CatalogData, DescState, LockMode, Need, Object, TableDesc, TableName, ZoneObject,
+    CatalogData, DescState, LockMode, Need, Object, Snapshot, TableDesc, TableName, ZoneObject,
 };
+use crate::kv::retry_error;
 use crate::schema::truncated_tables;
 
 /// The tables that a TRUNCATE empties.
 struct Targets {
     catalog: Arc<CatalogData>,
+    /// The tables that the statement names.
+    names: Vec<TableName>,
     tables: Vec<Arc<TableDesc>>,
     /// The notices about tables that CASCADE has added.
     notices: Vec<String>,
+}
+
+/// Whether a partition or an index of the tables has a zone configuration.
+fn has_subzones(catalog: &CatalogData, tables: &[Arc<TableDesc>]) -> bool {
+    tables.iter().flat_map(ZoneObject::table_and_subzones).any(|it| {
+        matches!(it, ZoneObject::Partition(..) | ZoneObject::SecondaryIndex(..))
+            && catalog.zones.is_stored(it.path().id())
+    })
 }
 
 impl Session {
@@ -40,7 +51,7 @@ impl Session {
         });
         let notices =
             added.map(|table| format!("truncate cascades to table \"{}\"", table.name)).collect();
-        Ok(Targets { catalog, tables, notices })
+        Ok(Targets { catalog, names, tables, notices })
     }
 
     /// Whether a TRUNCATE restarts a sequence, which makes it a schema change.
@@ -58,37 +69,52 @@ impl Session {
         truncate: &ast::Truncate,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
+        loop {
+            if let Some(result) = self.try_truncate(truncate, cancel).await? {
+                return Ok(result);
+            }
+            cancel.check()?;
+            self.info.effects.changed_objects.lock().clear();
+        }
+    }
+
+    /// Like [`Self::truncate`], but returns `None` if its targets have changed while it waited.
+    async fn try_truncate(
+        &mut self,
+        truncate: &ast::Truncate,
+        cancel: &CancelFlag,
+    ) -> Result<Option<ExecResult>> {
         let node = Arc::clone(&self.info.node);
-        let Targets { catalog, tables, notices } = self.truncate_targets(truncate).await?;
-        let mut subzones = tables.iter().flat_map(ZoneObject::table_and_subzones);
-        let is_placed = subzones.any(|it| {
-            matches!(it, ZoneObject::Partition(..) | ZoneObject::SecondaryIndex(..))
-                && catalog.zones.is_stored(it.path().id())
-        });
-        let mut result = with_notices("TRUNCATE TABLE", notices);
+        let targets = self.truncate_targets(truncate).await?;
+        let Targets { catalog, names, tables, notices } = &targets;
+        let mut result = with_notices("TRUNCATE TABLE", notices.clone());
         let is_atomic =
             self.restarts_sequences(truncate).await? && node.has_version(Version::V0_2).await?;
         // A new index would start in a range without the constraints of its zone. A table that is
         // still being created or changed cannot get new indexes.
-        if is_placed
+        if has_subzones(catalog, tables)
             || tables.iter().any(|it| it.state == DescState::Creating || it.elements.job.is_some())
         {
             if is_atomic {
-                return Box::pin(self.truncate_in_own_transaction(truncate, cancel)).await;
+                return Box::pin(self.truncate_in_own_transaction(truncate, cancel))
+                    .await
+                    .map(Some);
             }
             self.open(self.defaults, false);
-            self.truncate_rows(truncate, cancel).await?;
+            self.truncate_rows(&targets, cancel).await?;
             result.committed = self.has_written();
             self.commit(cancel).await?;
         } else {
             let started = node.clock.wall_nanos();
-            let name = |it: &Arc<TableDesc>| TableName::of(it);
-            node.truncate_tables(
-                &self.info,
-                &tables.iter().map(name).collect::<Vec<_>>(),
-                is_atomic,
-            )
-            .await?;
+            let (info, cascade) = (&self.info, truncate.behavior == DropBehavior::Cascade);
+            let unchanged = |snapshot: &Snapshot| {
+                let found = truncated_tables(snapshot, &info.rights_at(snapshot), names, cascade)?;
+                let is_same = found.iter().map(|it| it.id).eq(tables.iter().map(|it| it.id));
+                Ok((is_same && !has_subzones(snapshot, &found)).then_some(found))
+            };
+            if !node.truncate_tables(info, &unchanged, is_atomic).await? {
+                return Ok(None);
+            }
             node.delete_dropped_rows(started).await;
         }
         for sequence in tables
@@ -99,7 +125,7 @@ impl Session {
             node.set_sequence(sequence, sequence.start, false).await?;
             self.info.effects.sequences.record_set(sequence.id, None);
         }
-        Ok(result)
+        Ok(Some(result))
     }
 
     /// Deletes the rows and restarts the sequences in one transaction, and repeats that after a
@@ -129,14 +155,19 @@ impl Session {
     }
 
     /// Runs TRUNCATE as a DELETE in the open transaction.
-    async fn truncate_rows(
-        &mut self,
-        truncate: &ast::Truncate,
-        cancel: &CancelFlag,
-    ) -> Result<ExecResult> {
-        let Targets { catalog, tables, notices } = self.truncate_targets(truncate).await?;
-        self.delete_all_rows(&catalog, &tables, cancel).await?;
-        Ok(with_notices("TRUNCATE TABLE", notices))
+    async fn truncate_rows(&mut self, targets: &Targets, cancel: &CancelFlag) -> Result<()> {
+        let Targets { catalog, tables, notices, .. } = targets;
+        self.delete_all_rows(catalog, tables, cancel).await?;
+        if notices.is_empty() {
+            return Ok(());
+        }
+        // The deletions may have waited for the drop of a key over which they cascaded.
+        let current = self.begin_statement().await?.data();
+        let keeps_children = |parent: &Arc<TableDesc>| {
+            let is_child = |id| current.foreign_keys_to(parent.id).any(|(it, _)| it.id == id);
+            catalog.foreign_keys_to(parent.id).all(|(child, _)| is_child(child.id))
+        };
+        if tables.iter().all(keeps_children) { Ok(()) } else { Err(changed_keys_error()) }
     }
 
     /// Empties tables in the open transaction.
@@ -181,7 +212,8 @@ impl Session {
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
         // The restarts lock the sequences, so no row gets an old value after the deletion.
-        let Targets { catalog, tables, .. } = self.truncate_targets(truncate).await?;
+        let targets = self.truncate_targets(truncate).await?;
+        let Targets { catalog, tables, .. } = &targets;
         // A writer that computes a sequence's name is stopped only by the lock on its table. That
         // lock would wait for a job, though.
         for table in tables.iter().filter(|_| truncate.restart_identity) {
@@ -198,6 +230,17 @@ impl Session {
             self.info.effects.sequences.record_set(sequence.id, None);
         }
         self.open_transaction()?.reclaim_kv();
-        self.truncate_rows(truncate, cancel).await
+        let starts = |catalog: &CatalogData| {
+            let tables = tables.iter().filter_map(|it| catalog.table_by_id(it.id));
+            let sequences = tables.flat_map(|it| catalog.owned_sequences(it));
+            Vec::from_iter(sequences.map(|it| (it.id, it.start)))
+        };
+        if truncate.restart_identity
+            && starts(&self.begin_statement().await?.data()) != starts(catalog)
+        {
+            return Err(retry_error("the sequences of a truncated table have changed"));
+        }
+        self.truncate_rows(&targets, cancel).await?;
+        Ok(with_notices("TRUNCATE TABLE", targets.notices))
     }
 }

@@ -1,5 +1,6 @@
 //! The statements about types. A drop that cascades to columns is a transaction of several steps.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_sqlfront::ast::{AlterTableAction, DropBehavior, Ident, ObjectName, TypeStatement};
@@ -8,12 +9,14 @@ use crdb_value::Result;
 use super::Session;
 use super::ddl::Source;
 use crate::analyze::find_enum;
-use crate::catalog::{Access, CatalogData, TableName};
+use crate::catalog::{Access, CatalogData, LockMode, TableName};
+use crate::kv::retry_error;
 use crate::schema::{SchemaStatement, dependent_columns};
 
 /// A column that DROP TYPE ... CASCADE drops.
 struct DependentColumn {
     ty: u64,
+    table_id: u64,
     table: TableName,
     column: Ident,
     described: String,
@@ -26,17 +29,17 @@ impl Session {
         statement: &TypeStatement,
         source: Source<'_>,
     ) -> Result<Vec<String>> {
-        let (node, catalog) = (Arc::clone(&self.info.node), self.begin_statement().await?.data());
+        let (node, had_txn) = (Arc::clone(&self.info.node), self.txn.is_some());
         let columns = match statement {
             TypeStatement::Drop { names, behavior: DropBehavior::Cascade, .. } => {
-                self.columns_of_types(&catalog, names)?
+                Box::pin(self.lock_dependent_columns(names, source)).await?
             }
             _ => Vec::new(),
         };
-        let commits =
-            !columns.is_empty() && self.begin_schema_transaction("enums", source.cancel).await?;
-        let mut notices = Vec::new();
-        for DependentColumn { ty, table, column, described } in columns {
+        let commits = !had_txn && self.txn.is_some();
+        let (mut notices, types) =
+            (Vec::new(), BTreeSet::from_iter(columns.iter().map(|it| it.ty)));
+        for DependentColumn { ty, table, column, described, .. } in columns {
             notices.push(format!("drop cascades to {described}"));
             // An earlier cascade may have dropped a generated column.
             let (if_exists, behavior) = (true, DropBehavior::Cascade);
@@ -46,10 +49,35 @@ impl Session {
             notices.extend(node.run_actions(&statement, &table, &drop).await?);
         }
         notices.extend(node.change_types(&self.info, statement).await?);
+        // After a rename of its schema, the name of a type finds another one, or none.
+        for ty in types {
+            if self.begin_statement().await?.enum_by_id(ty).is_some() {
+                return Err(retry_error("the name of a dropped type has changed"));
+            }
+        }
         if commits {
             self.commit(source.cancel).await?;
         }
         Ok(notices)
+    }
+
+    /// Returns the columns that depend on the types once their tables are locked. Opens a
+    /// transaction for the locks if there is none.
+    async fn lock_dependent_columns(
+        &mut self,
+        names: &[ObjectName],
+        Source { cancel, .. }: Source<'_>,
+    ) -> Result<Vec<DependentColumn>> {
+        let mut locked = BTreeSet::new();
+        loop {
+            let catalog = self.begin_statement().await?.data();
+            let columns = self.columns_of_types(&catalog, names)?;
+            let unlocked = columns.iter().map(|it| it.table_id).filter(|id| !locked.contains(id));
+            let Some(table) = unlocked.min() else { return Ok(columns) };
+            self.begin_schema_transaction("enums", cancel).await?;
+            self.take_table_lock(table, LockMode::All, false, cancel).await?;
+            locked.insert(table);
+        }
     }
 
     /// Lists the columns that depend on the types to drop. The drop itself reports a name that does
@@ -67,6 +95,7 @@ impl Session {
                 let described = format!("column {column} of {}", table.described());
                 found.push(DependentColumn {
                     ty: ty.id,
+                    table_id: table.id,
                     table: TableName::of(table),
                     column,
                     described,
