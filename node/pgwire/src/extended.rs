@@ -26,8 +26,11 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             None => self.prepare(query, types).await?,
         };
         if name.is_empty() {
+            self.session.set_unnamed(prepared.as_ref(), types);
             self.unnamed = Some(Statement { prepared });
         } else {
+            // The cache may have given both the same statement.
+            self.session.set_unnamed(None, &[]);
             self.session.add_statement(name, prepared)?;
         }
         self.output.parse_complete();

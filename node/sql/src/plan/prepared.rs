@@ -1,6 +1,7 @@
 //! Prepared statements, and the description of their result columns.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crdb_settings::Dialect;
@@ -123,6 +124,8 @@ pub struct Prepared {
     pub(crate) plan: Mutex<Arc<CachedPlan>>,
     /// The client's original text, if `parsed` is only its template.
     pub(crate) sent: Option<Arc<str>>,
+    /// Whether `plan` is of another catalog version than `param_types`.
+    pub(crate) is_replanned: AtomicBool,
     /// Set by the first execution.
     pub(crate) fingerprint: OnceLock<Arc<Fingerprint>>,
 }
@@ -133,6 +136,9 @@ impl Prepared {
     }
 
     pub(crate) fn replace_plan(&self, plan: Arc<CachedPlan>) {
+        if plan.version != self.plan().version {
+            self.is_replanned.store(true, Ordering::Release);
+        }
         let old = std::mem::replace(&mut *self.plan.lock(), plan);
         drop(old);
     }

@@ -13,11 +13,13 @@ use crdb_value::copy::{
 };
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 
+use super::inferred_types::reads_alike;
 use super::{CancelFlag, ExecResult, Execution, Notice, Session, Severity};
 use crate::activity::{StatementGuard, StatementText};
 use crate::analyze::user_table;
 use crate::catalog::acl::INSERT;
-use crate::catalog::{Access, ColumnDesc};
+use crate::catalog::{Access, CatalogData, ColumnDesc};
+use crate::kv::retry_error;
 use crate::limits::Limits;
 use crate::plan::{Column, Prepared};
 use crate::yield_budget::YieldBudget;
@@ -26,6 +28,9 @@ use crate::yield_budget::YieldBudget;
 #[derive(Debug)]
 pub struct CopyIn {
     reader: Reader,
+    table: u64,
+    /// The copied columns, as they were when the COPY began.
+    columns: Vec<ColumnDesc>,
     /// The start of each statement, such as `INSERT INTO t (a, b) VALUES `.
     insert: String,
     /// Values of rows that were not written yet.
@@ -56,6 +61,17 @@ impl CopyIn {
     fn is_full(&self, limits: &Limits) -> bool {
         let rows = (limits.copy_params / self.width().max(1)).clamp(1, limits.copy_rows);
         self.pending() >= rows || self.bytes >= limits.copy_bytes.min(limits.memory_bytes / 4)
+    }
+
+    /// Whether an INSERT that has run at `catalog` wrote the columns that the input is read for.
+    /// Nothing pins the table before the first one, and a rename waits for no transaction.
+    fn is_target_of(&self, insert: &Prepared, catalog: &CatalogData) -> bool {
+        let is_kept = |old: &ColumnDesc| {
+            let new = catalog.table_by_id(self.table).and_then(|it| it.column_with_id(old.id));
+            new.is_some_and(|new| new.name == old.name && reads_alike(old.spec.ty, new.spec.ty))
+        };
+        insert.plan().tables.uses.iter().any(|it| it.writes && it.table == self.table)
+            && self.columns.iter().all(is_kept)
     }
 
     fn pending(&self) -> usize {
@@ -173,7 +189,7 @@ impl Session {
         let table = user_table(&self.info, &snapshot, name)?;
         let table = table.check(&self.info.env.rights, Access::AnyColumn(INSERT));
         let table = table.inspect_err(|error| self.audit_refusal(error))?;
-        let mut columns: Vec<(String, SqlType)> = Vec::new();
+        let mut columns: Vec<ColumnDesc> = Vec::new();
         for ident in named {
             let column = table.column_index(&ident.value).and_then(|at| table.columns.get(at));
             let column = column.ok_or_else(|| {
@@ -187,32 +203,32 @@ impl Session {
                 .with_position(ident.pos.0)
             })?;
             refuse_generated(column)?;
-            if columns.iter().any(|(known, _)| *known == column.name) {
+            if columns.iter().any(|known| known.id == column.id) {
                 return Err(SqlError::new(
                     SqlState::DUPLICATE_COLUMN,
                     format!("column \"{}\" specified more than once", column.name),
                 )
                 .with_position(ident.pos.0));
             }
-            columns.push((column.name.clone(), column.spec.ty));
+            columns.push(column.clone());
         }
         // A hidden row id gets its default, as in an INSERT without a list of columns.
         if named.is_empty() {
-            columns.extend(
-                copied_columns(&table.columns).map(|column| (column.name.clone(), column.spec.ty)),
-            );
+            columns.extend(copied_columns(&table.columns).cloned());
         }
         if columns.is_empty() {
             return Err(SqlError::unsupported("COPY into a table without columns"));
         }
         let names: Vec<String> =
-            columns.iter().map(|(name, _)| crdb_value::names::quote_ident(name)).collect();
+            columns.iter().map(|it| crdb_value::names::quote_ident(&it.name)).collect();
         let insert =
             format!("INSERT INTO {name} ({}) OVERRIDING SYSTEM VALUE VALUES  ", names.join(", "));
         let line_bytes = self.info.node.limits.copy_line_bytes;
-        let reader = Reader::new(format, &table.name, columns, line_bytes);
+        let types = columns.iter().map(|it| (it.name.clone(), it.spec.ty)).collect();
         Ok(CopyIn {
-            reader,
+            reader: Reader::new(format, &table.name, types, line_bytes),
+            table: table.id,
+            columns,
             insert,
             values: Vec::new(),
             bytes: 0,
@@ -278,7 +294,9 @@ impl Session {
             Some((same, prepared)) if *same == rows => Arc::clone(prepared),
             _ => {
                 let parsed = build_insert(&copy.insert, rows, copy.width())?;
-                let prepared = Arc::new(self.prepare(&Arc::new(parsed), &[]).await?);
+                let oids =
+                    Vec::from_iter(copy.columns.iter().map(|it| it.spec.ty.oid())).repeat(rows);
+                let prepared = Arc::new(self.prepare(&Arc::new(parsed), &oids).await?);
                 copy.prepared = Some((rows, Arc::clone(&prepared)));
                 prepared
             }
@@ -296,6 +314,9 @@ impl Session {
             let first = last.saturating_sub(u64::try_from(rows).unwrap_or(0)) + 1;
             error.with_context(format!("COPY, lines {first} to {last}"))
         })?;
+        if !self.info.env.catalog.as_ref().is_some_and(|it| copy.is_target_of(&prepared, it)) {
+            return Err(retry_error("the table of the COPY has changed"));
+        }
         copy.values.clear();
         copy.bytes = 0;
         copy.count += u64::try_from(rows).unwrap_or(0);

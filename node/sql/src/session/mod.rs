@@ -128,6 +128,8 @@ pub struct Session {
     is_authenticated: bool,
     /// False only if the session has no temporary schema in any database.
     may_have_temporary: bool,
+    /// The unnamed statement, if the type of one of its parameters is inferred.
+    unnamed: Option<inferred_types::UnnamedStatement>,
     /// Whether the session has ever created a table that a commit empties or drops.
     has_commit_actions: bool,
     /// The catalog version that the session's rights come from.
@@ -193,6 +195,7 @@ impl Session {
             client_address: args.client_address,
             is_authenticated: args.authenticated,
             may_have_temporary: false,
+            unnamed: None,
             has_commit_actions: false,
             rights_catalog: None,
             audit: audit_state::SessionAudit::default(),

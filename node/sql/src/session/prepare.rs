@@ -1,6 +1,7 @@
 //! Preparing statements: analysis against a catalog version, and the plan cache that skips it for a
 //! repeated text while that version is current.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use crdb_sqlfront::ast::Statement;
@@ -8,6 +9,7 @@ use crdb_sqlfront::{Parsed, Template};
 use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 use parking_lot::Mutex;
 
+use super::inferred_types::has_inferred;
 use super::txn::{OpenTxn, is_retryable};
 use super::{CancelFlag, Session, TransactionStatus, backup_columns, control, inspect, ranges};
 use crate::activity::StatementText;
@@ -24,7 +26,7 @@ const ANY_VERSION: u64 = 0;
 const REVALIDATE: &str = "RevalidateCachedQuery";
 
 /// Resolves the parameter types that a client has specified.
-fn given_types(snapshot: &Snapshot, oids: &[u32]) -> Result<Vec<Option<SqlType>>> {
+pub(super) fn given_types(snapshot: &Snapshot, oids: &[u32]) -> Result<Vec<Option<SqlType>>> {
     let resolve = |oid: &u32| match oid {
         0 | 705 => Ok(None),
         oid => snapshot.type_by_oid(*oid).map(Some).ok_or_else(|| {
@@ -51,8 +53,8 @@ impl Session {
         prepared
     }
 
-    /// Like [`Self::prepare`], for a client that relies on the columns. Waits while one of the
-    /// statement's tables is locked or paused, because its columns may be about to change.
+    /// Like [`Self::prepare`], for a client that relies on the types of columns or parameters.
+    /// Waits while one of the statement's tables is locked or paused, because they may change.
     pub async fn prepare_described(
         &mut self,
         parsed: &Arc<Parsed>,
@@ -61,7 +63,7 @@ impl Session {
         loop {
             let prepared = self.prepare(parsed, param_oids).await?;
             // Only an execution can retry a transaction that gives way in a deadlock.
-            let may_wait = prepared.columns.is_some()
+            let may_wait = (prepared.columns.is_some() || has_inferred(&prepared, param_oids))
                 && !self.txn.as_ref().is_some_and(OpenTxn::has_pins)
                 && !has_as_of(&parsed.statement)
                 && !self.follower_reads
@@ -112,6 +114,7 @@ impl Session {
                 columns: None,
                 plan: Mutex::new(Arc::new(plan)),
                 sent: None,
+                is_replanned: false.into(),
                 fingerprint: OnceLock::new(),
             });
         }
@@ -181,6 +184,7 @@ impl Session {
             columns: columns.map(Arc::from).or_else(|| self.named_columns(&parsed.statement)),
             plan: Mutex::new(Arc::new(plan)),
             sent: None,
+            is_replanned: false.into(),
             fingerprint: OnceLock::new(),
         })
     }
@@ -198,7 +202,8 @@ impl Session {
     pub fn cached(&self, text: &str, param_oids: &[u32]) -> Option<Arc<Prepared>> {
         let node = &self.info.node;
         let found = node.plans.get(text, param_oids, &self.plan_settings)?;
-        self.is_plan_valid(&found.plan()).then_some(found)
+        let is_valid = self.is_plan_valid(&found.plan());
+        (is_valid && !found.is_replanned.load(Ordering::Acquire)).then_some(found)
     }
 
     /// Returns the cached statement for a text that differs from an earlier one only in the numbers
@@ -213,6 +218,7 @@ impl Session {
             columns: found.columns.clone(),
             plan: Mutex::new(found.plan()),
             sent: Some(text.trim().trim_end_matches(';').trim_end().into()),
+            is_replanned: false.into(),
             fingerprint: Arc::clone(self.info.node.statement_stats.fingerprint(&found)).into(),
         };
         Some((Arc::new(prepared), template.numbers.into_iter().map(Datum::Int).collect()))

@@ -238,6 +238,7 @@ impl Session {
     ) -> Result<(Arc<Snapshot>, Arc<CachedPlan>)> {
         let (snapshot, plan) = self.current_plan(prepared, cancel, as_of).await?;
         self.check_plan(&snapshot, &plan, as_of)?;
+        self.check_inferred(prepared, &snapshot)?;
         self.audit_accesses(&snapshot, &plan.tables);
         Ok((snapshot, plan))
     }

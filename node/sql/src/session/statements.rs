@@ -71,6 +71,7 @@ impl Session {
             columns: self.named_columns(&prepared.parsed.statement),
             plan: Mutex::new(prepared.plan()),
             sent: None,
+            is_replanned: false.into(),
             fingerprint: prepared.fingerprint.clone(),
         })
     }

@@ -1,0 +1,59 @@
+//! The check of parameter types that were inferred from columns.
+//!
+//! Nothing pins a table between the Parse of a statement and its execution, so a value may be read
+//! as the type that its column had before. A named statement keeps its types, as in PostgreSQL.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crdb_value::{Result, SqlType};
+
+use super::Session;
+use super::prepare::given_types;
+use crate::catalog::Snapshot;
+use crate::kv::retry_error;
+use crate::plan::Prepared;
+
+/// The unnamed statement of a connection.
+pub(super) struct UnnamedStatement {
+    prepared: Arc<Prepared>,
+    /// The types that the client has given.
+    param_oids: Vec<u32>,
+}
+
+/// Whether a client that gave the types `param_oids` has left that of a parameter open.
+pub(super) fn has_inferred(prepared: &Prepared, param_oids: &[u32]) -> bool {
+    prepared.param_types.iter().map(|it| it.oid()).ne(param_oids.iter().copied())
+}
+
+/// Whether input that was read as the type `old` has the same value as `new`.
+pub(super) fn reads_alike(old: SqlType, new: SqlType) -> bool {
+    let is_text = |ty| matches!(ty, SqlType::Text | SqlType::Varchar);
+    old == new || old.is_int() && new.is_int() || is_text(old) && is_text(new)
+}
+
+impl Session {
+    /// Records the connection's unnamed statement. It fails with 40001 once its parameters would
+    /// get other types.
+    pub fn set_unnamed(&mut self, prepared: Option<&Arc<Prepared>>, param_oids: &[u32]) {
+        self.unnamed = prepared.filter(|it| has_inferred(it, param_oids)).map(|it| {
+            UnnamedStatement { prepared: Arc::clone(it), param_oids: param_oids.to_vec() }
+        });
+    }
+
+    /// Fails if `prepared` is the unnamed statement, and its types are outdated at `snapshot`.
+    pub(super) fn check_inferred(&self, prepared: &Prepared, snapshot: &Snapshot) -> Result<()> {
+        let Some(unnamed) = &self.unnamed else { return Ok(()) };
+        if !std::ptr::eq(&*unnamed.prepared, prepared)
+            || !prepared.is_replanned.load(Ordering::Acquire)
+        {
+            return Ok(());
+        }
+        let given = given_types(snapshot, &unnamed.param_oids)?;
+        let current = self.analyze(snapshot, &prepared.parsed, &given)?.param_types;
+        match prepared.param_types.iter().zip(current).all(|(old, new)| reads_alike(*old, new)) {
+            true => Ok(()),
+            false => Err(retry_error("the type of a parameter's column has changed")),
+        }
+    }
+}
