@@ -114,19 +114,3 @@ fn the_truncate_of_a_terminated_session_is_undone() {
         assert_eq!(block_on(rows(&mut reader, "TABLE t")), ["1 1"]);
     }
 }
-
-#[test]
-fn a_truncate_does_not_cascade_over_a_key_that_was_added_while_it_waited() {
-    let cluster = cluster();
-    let (mut other, mut session) = (cluster.session(1), cluster.session(0));
-    block_on(rows(&mut other, "CREATE TABLE c (f INT); INSERT INTO c VALUES (1)"));
-    let add =
-        "SET autocommit_before_ddl = off; BEGIN; ALTER TABLE c ADD FOREIGN KEY (f) REFERENCES t";
-    block_on(rows(&mut other, add));
-    block_on(rows(&mut session, "BEGIN"));
-    let mut running = run(&mut session, "TRUNCATE t").boxed();
-    assert!(poll_for(&mut running, 20).is_none());
-    let (truncated, _) = block_on(futures::future::join(running, rows(&mut other, "COMMIT")));
-    assert_eq!(truncated.unwrap_err().code.0, "40001");
-    assert_eq!(block_on(rows(&mut other, "TABLE c")), ["1"]);
-}

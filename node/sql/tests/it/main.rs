@@ -49,6 +49,7 @@ mod sequence_restarts;
 mod session_effects;
 mod sorting;
 mod spilling;
+mod stale_targets;
 mod statement_stats;
 mod stored_expressions;
 mod stored_literals;
