@@ -75,6 +75,26 @@ fn a_row_that_got_past_a_new_element_is_found_and_can_be_repaired() {
 }
 
 #[test]
+fn a_wrong_generated_value_is_found_and_does_not_fail_a_restore() {
+    let cluster = cluster(
+        "CREATE TABLE g (k INT PRIMARY KEY, a INT, b INT AS (a * 2) STORED);
+         CREATE TABLE plain (k INT PRIMARY KEY, a INT, b INT);
+         INSERT INTO g VALUES (1, 1), (2, 2); INSERT INTO plain VALUES (1, 1, 2), (2, 2, 5);
+         CREATE TABLE sound (a FLOAT8, r FLOAT4 AS (a / 3) STORED, n NUMERIC(5, 1) AS (a) STORED,
+             c CHAR(4) AS ('x') STORED); INSERT INTO sound VALUES (1.26), ('NaN'), (NULL)",
+    );
+    let [generated, plain] = ["g", "plain"].map(|table| {
+        let id = sql(&cluster, &format!("SELECT '{table}'::regclass::oid")).concat();
+        scan(&cluster, layout::index_span(id.parse().unwrap(), 1))
+    });
+    generated.into_iter().zip(plain).for_each(|(to, from)| put(&cluster.local, to.key, from.value));
+    assert_problems(&cluster, &["g b wrong_generated_value k = '2' "]);
+    sql(&cluster, "BACKUP TABLE g INTO 'memory://g'; DROP TABLE g");
+    sql(&cluster, "RESTORE TABLE g FROM LATEST IN 'memory://g' WITH verify; UPDATE g SET a = a");
+    assert_problems(&cluster, &[]);
+}
+
+#[test]
 fn a_duplicate_names_both_rows_and_a_rebuild_completes_its_repair() {
     let cluster = cluster(TABLES);
     damage(

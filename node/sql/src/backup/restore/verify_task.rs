@@ -122,7 +122,7 @@ impl SqlNode {
             let txn = StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout);
             let mut ctx = ExecCtx::new(&info, &[], &cancel, &write_flag, txn);
             Box::pin(verifier.verify_rows(&mut ctx, &mut spans)).await?;
-            if let Some(problem) = verifier.problems.first() {
+            if let Some(problem) = verifier.problems.drain(..).find(|it| it.fails_restore()) {
                 return Err(SqlError::new(SqlState::DATA_CORRUPTED, problem.summary()));
             }
         }

@@ -11,6 +11,7 @@ pub(crate) enum ProblemKind {
     DuplicatePrimaryKey,
     Null,
     MissingGeneratedValue,
+    WrongGeneratedValue,
     Check,
     ForeignKey,
     NoPartition,
@@ -28,6 +29,7 @@ impl ProblemKind {
             Self::DuplicateKey | Self::DuplicatePrimaryKey => "duplicate_key",
             Self::Null => "not_null_violation",
             Self::MissingGeneratedValue => "missing_generated_value",
+            Self::WrongGeneratedValue => "wrong_generated_value",
             Self::Check => "check_violation",
             Self::ForeignKey => "foreign_key_violation",
             Self::NoPartition => "partition_violation",
@@ -48,6 +50,12 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
+    /// Whether it fails the verification of a restore. Earlier releases have written generated
+    /// values that their expressions do not give, and their backups must still pass.
+    pub(crate) fn fails_restore(&self) -> bool {
+        !matches!(self.kind, ProblemKind::WrongGeneratedValue)
+    }
+
     /// Describes the problem without quoting the row, which may have to stay in its region.
     pub(crate) fn summary(&self) -> String {
         use ProblemKind as K;
@@ -61,6 +69,9 @@ impl Problem {
             K::DuplicatePrimaryKey => format!("primary key \"{name}\" has a duplicate"),
             K::Null => format!("NOT NULL column \"{name}\" has a NULL"),
             K::MissingGeneratedValue => format!("generated column \"{name}\" lacks a value"),
+            K::WrongGeneratedValue => {
+                format!("generated column \"{name}\" differs from its expression")
+            }
             K::Check => format!("a row violates check constraint \"{name}\""),
             K::ForeignKey => format!("a row violates foreign key \"{name}\""),
             K::NoPartition => format!("no partition of \"{name}\" accepts a row"),

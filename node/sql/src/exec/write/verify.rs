@@ -136,7 +136,6 @@ impl<'a> Verifier<'a> {
         let TableRules { table, checks, generated, .. } = self.rules;
         let values = table.columns.iter().zip(row).enumerate();
         for (at, (column, _)) in values.filter(|(_, (_, value))| value.is_null()) {
-            // Other values are not compared, because old expressions may depend on enum labels.
             let computed = generated.iter().find(|(it, _)| *it == at);
             let computed = computed.map(|(_, e)| e.eval(&ctx.neutral_eval(), row));
             let kind = match computed {
@@ -145,6 +144,16 @@ impl<'a> Verifier<'a> {
                 Some(_) => ProblemKind::MissingGeneratedValue,
             };
             self.report(ctx, kind, &column.name, row, String::new());
+        }
+        for (at, e) in generated {
+            let stored = row.get(*at).filter(|it| !it.is_null());
+            let Some((column, stored)) = table.columns.get(*at).zip(stored) else { continue };
+            let failure = match e.eval(&ctx.neutral_eval(), row) {
+                Ok(computed) if computed == *stored => continue,
+                Ok(_) => String::new(),
+                Err(error) => error.message.clone(),
+            };
+            self.report(ctx, ProblemKind::WrongGeneratedValue, &column.name, row, failure);
         }
         for (name, condition) in checks {
             let failure = match condition.eval(&ctx.eval(), row) {
