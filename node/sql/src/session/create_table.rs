@@ -58,7 +58,9 @@ impl Session {
         let (notices, mut retries) = (self.pending_notices.len(), RetryState::default());
         let can_retry = self.txn.is_none();
         loop {
-            match self.attempt_creation(creation).await {
+            // A retry cannot give the parameters other types, so this error is final.
+            let query = self.describe_query(creation).await?;
+            match self.attempt_creation(creation, query).await {
                 Err(error) if can_retry => {
                     self.roll_back_for_retry(error, &mut retries).await?;
                     self.pending_notices.truncate(notices);
@@ -68,16 +70,20 @@ impl Session {
         }
     }
 
-    async fn attempt_creation(&mut self, creation: Creation<'_>) -> Result<ExecResult> {
-        let Creation { create, cancel, .. } = creation;
+    async fn describe_query(&mut self, creation: Creation<'_>) -> Result<Option<Arc<Prepared>>> {
+        let Some(source) = &creation.create.as_query else { return Ok(None) };
+        let described = self.plan_part(creation, Statement::Query(source.query.clone())).await?;
+        described.plan().tables.needs.check(&self.info.env.rights)?;
+        Ok(Some(described))
+    }
+
+    async fn attempt_creation(
+        &mut self,
+        creation: Creation<'_>,
+        query: Option<Arc<Prepared>>,
+    ) -> Result<ExecResult> {
+        let cancel = creation.cancel;
         cancel.check()?;
-        let mut query = None;
-        if let Some(source) = &create.as_query {
-            let described =
-                self.plan_part(creation, Statement::Query(source.query.clone())).await?;
-            described.plan().tables.needs.check(&self.info.env.rights)?;
-            query = Some(described);
-        }
         let is_own = self.txn.is_none();
         if is_own && query.iter().all(|it| it.plan().tables.uses.iter().all(|it| !it.writes)) {
             // One snapshot is all that a copy needs. Validating its reads at the commit would
@@ -159,7 +165,8 @@ impl Session {
             Parsed { statement, text: parsed.text.clone(), placeholders: parsed.placeholders };
         let types: Vec<Option<SqlType>> = params.types.iter().copied().map(Some).collect();
         let snapshot = self.begin_statement().await?;
-        self.analyze(&snapshot, &Arc::new(part), &types).map(Arc::new)
+        let prepared = self.analyze(&snapshot, &Arc::new(part), &types)?;
+        self.check_inferred(&prepared, &snapshot).map(|()| Arc::new(prepared))
     }
 }
 

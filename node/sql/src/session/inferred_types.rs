@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use crdb_sqlfront::ast::Statement;
 use crdb_value::{Result, SqlType};
 
 use super::Session;
@@ -41,12 +42,20 @@ impl Session {
         });
     }
 
-    /// Fails if `prepared` is the unnamed statement, and its types are outdated at `snapshot`.
+    /// Fails if `prepared` is the unnamed statement or its query, and has outdated types.
     pub(super) fn check_inferred(&self, prepared: &Prepared, snapshot: &Snapshot) -> Result<()> {
         let Some(unnamed) = &self.unnamed else { return Ok(()) };
-        if !std::ptr::eq(&*unnamed.prepared, prepared)
-            || !prepared.is_replanned.load(Ordering::Acquire)
-        {
+        let (outer, own) = (&unnamed.prepared.parsed, &prepared.parsed);
+        let may_be_outdated = match (&outer.statement, &own.statement) {
+            (Statement::Declare(_) | Statement::CreateTable(_), Statement::Query(_)) => {
+                outer.text == own.text
+            }
+            _ => {
+                std::ptr::eq(&*unnamed.prepared, prepared)
+                    && prepared.is_replanned.load(Ordering::Acquire)
+            }
+        };
+        if !may_be_outdated {
             return Ok(());
         }
         let given = given_types(snapshot, &unnamed.param_oids)?;

@@ -143,6 +143,25 @@ fn a_parameter_does_not_get_the_former_type_of_its_column() {
 }
 
 #[test]
+fn a_nested_query_does_not_run_with_the_former_type_of_a_parameter() {
+    for outer in ["CREATE TABLE n AS", "DECLARE n CURSOR WITH HOLD FOR"] {
+        for (ty, expected) in [("NUMERIC", "40001"), ("INT4", "ok")] {
+            let (cluster, mut root) = cluster();
+            must(&mut root, TABLES);
+            let (text, mut session) =
+                (format!("{outer} SELECT coalesce($1, f) FROM c"), cluster.session(1));
+            let parsed = Arc::new(crdb_sqlfront::parse(&text).unwrap().remove(0));
+            let prepared = Arc::new(block_on(session.prepare_described(&parsed, &[])).unwrap());
+            session.set_unnamed(Some(&prepared), &[]);
+            must(&mut root, &format!("ALTER TABLE c ALTER f TYPE {ty}"));
+            let flag = session.cancel_flag();
+            let ran = block_on(session.execute(&prepared, &[Datum::Int(7)], &flag, true));
+            assert_eq!(ran.map_or_else(|error| error.code.0, |_| "ok"), expected, "{outer}");
+        }
+    }
+}
+
+#[test]
 fn new_rows_under_renamed_labels_wait_for_the_users_of_the_old_labels() {
     let (cluster, mut root) = cluster();
     let mut reader = cluster.session(1);
