@@ -9,7 +9,7 @@ use crdb_value::Result;
 use super::change::Change;
 use super::locks::borrowed;
 use super::wait::CatalogWait;
-use crate::catalog::{ColumnDesc, Descriptor, LockMode, Snapshot};
+use crate::catalog::{Descriptor, LockMode, Snapshot};
 use crate::exec::StatementTxn;
 use crate::kv::{Batch, Reply, retry_error, txn_error};
 use crate::schema_txn::{SchemaTxn, Staged};
@@ -30,7 +30,13 @@ impl SchemaTxn {
     /// Writes the draft into the KV transaction, which must commit or roll back right afterwards:
     /// until then no other change of the catalog can be published.
     pub(crate) async fn write_draft(&self, written_tables: Vec<u64>) -> Result<()> {
-        self.lock_relabelled(&written_tables).await?;
+        // A statement that waits for the new rows would otherwise go on with the old labels.
+        if self.renames_label() {
+            let catalog = self.pin().await?.data();
+            for table in written_tables.iter().filter(|id| catalog.table_by_id(**id).is_some()) {
+                Box::pin(self.lock_table(*table, LockMode::All)).await?;
+            }
+        }
         let mut loan = self.loan.lock().await;
         let (loan, node) = (borrowed(&mut loan)?, &*self.node);
         if self.state.lock().staged().draft.is_empty() {
@@ -59,30 +65,14 @@ impl SchemaTxn {
         loan.kv.flush().await.map_err(txn_error)
     }
 
-    /// Locks the written tables with a column whose enum has a renamed label. A statement that waits
-    /// for their new rows would otherwise read them by the old labels.
-    async fn lock_relabelled(&self, written_tables: &[u64]) -> Result<()> {
-        let is_enum = |it: &Descriptor| matches!(it, Descriptor::Enum(_));
-        if !self.state.lock().staged().draft.written().any(is_enum) {
-            return Ok(());
-        }
-        let snapshot = self.pin().await?;
-        let is_relabelled = |column: &ColumnDesc| {
-            let ty = column.spec.ty;
-            snapshot
-                .published()
-                .enum_of(ty)
-                .zip(snapshot.enum_of(ty))
-                .is_some_and(|(old, new)| old.values.iter().any(|it| !new.values.contains(it)))
-        };
-        let tables = written_tables.iter().filter_map(|id| snapshot.table_by_id(*id));
-        let tables = tables.filter(|it| it.columns.iter().any(is_relabelled));
-        let tables = Vec::from_iter(tables.map(|it| it.id));
-        drop(snapshot);
-        for table in tables {
-            Box::pin(self.lock_table(table, LockMode::All)).await?;
-        }
-        Ok(())
+    /// Whether the draft renames a published label of an enum.
+    fn renames_label(&self) -> bool {
+        let state = self.state.lock();
+        state.staged().draft.written().any(|descriptor| {
+            let Descriptor::Enum(new) = descriptor else { return false };
+            let old = state.published.as_ref().and_then(|it| it.enum_by_id(new.id));
+            old.is_some_and(|old| old.values.iter().any(|it| !new.values.contains(it)))
+        })
     }
 
     /// Returns the writes of the catalog version that follows `base`.

@@ -166,12 +166,12 @@ fn new_rows_under_renamed_labels_wait_for_the_users_of_the_old_labels() {
     let (cluster, mut root) = cluster();
     let mut reader = cluster.session(1);
     must(&mut root, TABLES);
-    must(&mut reader, "BEGIN; TABLE c");
-    must(&mut root, &format!("{BEGIN}; UPDATE c SET f = 2; ALTER TYPE e RENAME VALUE 'a' TO 'b'"));
+    must(&mut reader, "BEGIN; SELECT z FROM c, p");
+    must(&mut root, &format!("{BEGIN}; UPDATE p SET id = 2; ALTER TYPE e RENAME VALUE 'a' TO 'b'"));
     let mut commit = rows(&mut root, "COMMIT").boxed();
     assert!(poll_for(&mut commit, 500).is_none());
     block_on(futures::future::join(commit, rows(&mut reader, "COMMIT")));
-    assert_eq!(must(&mut reader, "TABLE c"), ["2 b"]);
+    assert_eq!(must(&mut reader, "SELECT id, z FROM c, p"), ["2 b"]);
 }
 
 #[test]
