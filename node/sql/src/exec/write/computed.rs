@@ -12,7 +12,17 @@ use crate::plan::{ApplyItem, TableRules};
 
 /// Computes the columns that follow from the others.
 pub(super) fn compute_columns(ctx: &ExecCtx<'_>, rules: &TableRules, row: &mut Row) -> Result<()> {
-    for (at, e) in &rules.generated {
+    compute_chosen(ctx, rules, row, |_| true)
+}
+
+/// Like [`compute_columns`], for the generated columns whose positions `is_chosen` accepts.
+fn compute_chosen(
+    ctx: &ExecCtx<'_>,
+    rules: &TableRules,
+    row: &mut Row,
+    is_chosen: impl Fn(usize) -> bool,
+) -> Result<()> {
+    for (at, e) in rules.generated.iter().filter(|(at, _)| is_chosen(*at)) {
         let value = e.eval(&ctx.neutral_eval(), row)?;
         if let Some(slot) = row.get_mut(*at) {
             *slot = value;
@@ -35,7 +45,10 @@ pub(super) async fn fill_row(
             *slot = default_value(ctx, default, build).await?;
         }
     }
-    compute_columns(ctx, rules, row)
+    // An old value that differs from its expression must not change behind its keys and indexes.
+    compute_chosen(ctx, rules, row, |at| {
+        rules.table.columns.get(at).is_some_and(|it| !it.is_public())
+    })
 }
 
 /// Writes stored rows again with the values of their new columns, which no index or constraint
