@@ -42,6 +42,15 @@ fn damage(cluster: &Cluster, table: &str, index: u64, change: &str) {
     before.into_iter().for_each(|old| put(&cluster.local, old.key, old.value));
 }
 
+/// Overwrites the stored values of a table's rows with those of another's.
+fn copy_values(cluster: &Cluster, from: &str, to: &str) {
+    let [from, to] = [from, to].map(|table| {
+        let id = sql(cluster, &format!("SELECT '{table}'::regclass::oid")).concat();
+        scan(cluster, layout::index_span(id.parse().unwrap(), 1))
+    });
+    from.into_iter().zip(to).for_each(|(from, to)| put(&cluster.local, to.key, from.value));
+}
+
 fn problems(cluster: &Cluster) -> Vec<String> {
     let found = sql(cluster, "INSPECT DATABASE defaultdb");
     found.iter().map(|it| it.strip_prefix("defaultdb public ").unwrap().to_owned()).collect()
@@ -83,15 +92,42 @@ fn a_wrong_generated_value_is_found_and_does_not_fail_a_restore() {
          CREATE TABLE sound (a FLOAT8, r FLOAT4 AS (a / 3) STORED, n NUMERIC(5, 1) AS (a) STORED,
              c CHAR(4) AS ('x') STORED); INSERT INTO sound VALUES (1.26), ('NaN'), (NULL)",
     );
-    let [generated, plain] = ["g", "plain"].map(|table| {
-        let id = sql(&cluster, &format!("SELECT '{table}'::regclass::oid")).concat();
-        scan(&cluster, layout::index_span(id.parse().unwrap(), 1))
-    });
-    generated.into_iter().zip(plain).for_each(|(to, from)| put(&cluster.local, to.key, from.value));
+    copy_values(&cluster, "plain", "g");
+    // A backfill must not correct the value behind its index.
+    sql(&cluster, "CREATE INDEX ON g (b); ALTER TABLE g ADD r FLOAT8 DEFAULT random()");
     assert_problems(&cluster, &["g b wrong_generated_value k = '2' "]);
     sql(&cluster, "BACKUP TABLE g INTO 'memory://g'; DROP TABLE g");
     sql(&cluster, "RESTORE TABLE g FROM LATEST IN 'memory://g' WITH verify; UPDATE g SET a = a");
     assert_problems(&cluster, &[]);
+}
+
+#[test]
+fn a_value_of_another_type_is_found_and_can_be_repaired() {
+    for (old, new) in [("TEXT", "INT8"), ("INT8", "INT2"), ("INT8", "TEXT")] {
+        let cluster = cluster(&format!(
+            "CREATE TABLE old (k INT PRIMARY KEY, v {old}); INSERT INTO old VALUES (1, '99999');
+             CREATE TABLE t (k INT PRIMARY KEY, v {new}); INSERT INTO t VALUES (1, '7')"
+        ));
+        copy_values(&cluster, "old", "t");
+        assert_problems(&cluster, &["t v type_violation k = '1' "]);
+        sql(&cluster, "UPDATE t SET v = '7'");
+        assert_problems(&cluster, &[]);
+    }
+}
+
+#[test]
+fn a_value_of_each_type_passes_also_after_a_restore() {
+    let cluster = cluster(
+        r#"CREATE DATABASE d; SET database = d; CREATE TYPE e AS ENUM ('a');
+        CREATE TABLE t AS SELECT true, 1::INT2, 1::FLOAT4, 1::NUMERIC, 'a'::VARCHAR, 'a'::NAME,
+            'a'::CHAR(2) AS padded, 'a'::"char", 'a'::BYTEA, now(), now()::DATE AS d,
+            now()::TIME AS t, now()::TIMESTAMP AS ts, '1s'::INTERVAL, gen_random_uuid(),
+            '1'::JSONB, 1::OID, 'a'::e, '{a,NULL}'::e[] AS labels, ARRAY[1];
+        ALTER TABLE t ADD later e DEFAULT 'a', ADD n NUMERIC DEFAULT 1;
+        BACKUP DATABASE d INTO 'memory://d';
+        RESTORE DATABASE d FROM LATEST IN 'memory://d' WITH verify, new_db_name = 'copy'"#,
+    );
+    assert_eq!(sql(&cluster, "INSPECT DATABASE copy"), [""; 0]);
 }
 
 #[test]

@@ -10,6 +10,7 @@ pub(crate) enum ProblemKind {
     DuplicateKey,
     DuplicatePrimaryKey,
     Null,
+    WrongType,
     MissingGeneratedValue,
     WrongGeneratedValue,
     Check,
@@ -30,6 +31,7 @@ impl ProblemKind {
             Self::Null => "not_null_violation",
             Self::MissingGeneratedValue => "missing_generated_value",
             Self::WrongGeneratedValue => "wrong_generated_value",
+            Self::WrongType => "type_violation",
             Self::Check => "check_violation",
             Self::ForeignKey => "foreign_key_violation",
             Self::NoPartition => "partition_violation",
@@ -72,6 +74,7 @@ impl Problem {
             K::WrongGeneratedValue => {
                 format!("generated column \"{name}\" differs from its expression")
             }
+            K::WrongType => format!("column \"{name}\" has a value that is not of its type"),
             K::Check => format!("a row violates check constraint \"{name}\""),
             K::ForeignKey => format!("a row violates foreign key \"{name}\""),
             K::NoPartition => format!("no partition of \"{name}\" accepts a row"),

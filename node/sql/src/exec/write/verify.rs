@@ -8,8 +8,9 @@
 use bytes::Bytes;
 use crdb_keys::{Key, Span};
 use crdb_proto::kv::KeyValue;
+use crdb_value::cast::check_int;
 use crdb_value::names::{quote_ident, quote_literal};
-use crdb_value::{Datum, Result, Row, RowSet};
+use crdb_value::{Datum, Result, Row, RowSet, SqlType};
 
 use super::foreign_key::{referencing_value, retain_orphans};
 use super::problem::{Problem, ProblemKind};
@@ -49,6 +50,31 @@ struct EntryOwner {
     columns: Option<Row>,
     /// Whether the row exists, and its entry belongs at that key.
     is_live: bool,
+}
+
+/// Whether a stored value, which carries its own kind, is one of the type `ty`.
+fn has_type(value: &Datum, ty: SqlType) -> bool {
+    use SqlType as T;
+    match (value, ty.vector_as_array()) {
+        (Datum::Int(value), _) => ty.is_int() && check_int(*value, ty).is_ok(),
+        (Datum::Oid(_), _) => ty.is_oid(),
+        (Datum::Enum(oid, _), _) => *oid == ty.oid(),
+        (Datum::Array(all), T::Array(elem)) => all.items.iter().all(|it| has_type(it, *elem)),
+        (Datum::Null, _)
+        | (Datum::Bool(_), T::Bool)
+        | (Datum::Float(_), T::Float4 | T::Float8)
+        | (Datum::Decimal(_), T::Numeric)
+        | (Datum::Text(_), T::Text | T::Varchar | T::Bpchar | T::Name | T::QChar)
+        | (Datum::Bytes(_), T::Bytea)
+        | (Datum::Date(_), T::Date)
+        | (Datum::Time(_), T::Time)
+        | (Datum::Timestamp(_), T::Timestamp)
+        | (Datum::TimestampTz(_), T::TimestampTz)
+        | (Datum::Interval(_), T::Interval)
+        | (Datum::Uuid(_), T::Uuid)
+        | (Datum::Json(_), T::Jsonb) => true,
+        _ => false,
+    }
 }
 
 impl<'a> Verifier<'a> {
@@ -144,6 +170,11 @@ impl<'a> Verifier<'a> {
                 Some(_) => ProblemKind::MissingGeneratedValue,
             };
             self.report(ctx, kind, &column.name, row, String::new());
+        }
+        for (column, value) in table.columns.iter().zip(row) {
+            if !has_type(value, column.spec.ty) {
+                self.report(ctx, ProblemKind::WrongType, &column.name, row, String::new());
+            }
         }
         for (at, e) in generated {
             let stored = row.get(*at).filter(|it| !it.is_null());
