@@ -149,6 +149,24 @@ impl TableDesc {
         }
     }
 
+    /// Fails if a stored expression reads the column `name` as a field of the whole row, which a
+    /// rename does not follow.
+    pub(crate) fn check_no_field(&self, name: &str) -> Result<()> {
+        for sql in self.clone().sql_mut().filter(|sql| reads_whole_row(sql, self)) {
+            let mut is_read = false;
+            edit_sql(sql, |part| {
+                is_read |= matches!(part, Expr::Field { field, .. } if field.value == name);
+                false
+            });
+            if is_read {
+                let feature = format!("renaming a column that {sql} reads as a field of its row");
+                return Err(SqlError::unsupported(feature)
+                    .with_hint("Replace the expression by one that names the column directly."));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns a name for a row id that no column has.
     pub(crate) fn free_row_id_name(columns: &[ColumnDesc]) -> String {
         let numbered = (1..).map(|number| format!("{ROW_ID}_{number}"));

@@ -25,6 +25,19 @@ fn a_generated_column_is_computed_again_for_its_new_type() {
 }
 
 #[test]
+fn a_widened_generated_column_gets_back_what_was_cut_off() {
+    let (_cluster, mut root) = cluster();
+    must(&mut root, "CREATE TABLE u (s TEXT, g VARCHAR(2) AS (s) STORED)");
+    must(&mut root, "INSERT INTO u VALUES ('a    '); ALTER TABLE u ALTER g TYPE TEXT");
+    assert_eq!(must(&mut root, "SELECT length(g) FROM u"), ["5"]);
+    must(&mut root, "ALTER TABLE u ADD n NUMERIC(3, 1)[] AS (ARRAY[1.26]) STORED");
+    assert_eq!(
+        must(&mut root, "ALTER TABLE u ALTER n TYPE NUMERIC[]; SELECT n FROM u"),
+        ["{1.26}"]
+    );
+}
+
+#[test]
 fn a_generated_literal_ignores_the_settings_of_its_writer() {
     let (_cluster, mut root) = cluster();
     must(&mut root, "ALTER TABLE t ADD d DATE AS ('01/02/2020') STORED");
@@ -55,6 +68,8 @@ fn a_rename_does_not_turn_a_whole_row_into_a_column() {
     must(&mut root, "INSERT INTO w VALUES (1, 1)");
     assert_eq!(code(&mut root, "ALTER TABLE w RENAME a TO w"), "0A000");
     assert_eq!(code(&mut root, "ALTER TABLE w RENAME TO b"), "0A000");
+    must(&mut root, "ALTER TABLE w ADD CHECK ((w).a > 0); ALTER TABLE w RENAME b TO c");
+    assert_eq!(code(&mut root, "ALTER TABLE w RENAME a TO b"), "0A000");
     must(&mut root, "ALTER TABLE w RENAME TO other");
     assert_eq!(code(&mut root, "INSERT INTO other VALUES (1, 1)"), "23505");
 }

@@ -200,6 +200,7 @@ impl Drafter<'_> {
         }
         let at = self.find(old)?;
         self.claim_name(&new.value)?;
+        self.draft.target.check_no_field(&old.value)?;
         if new.value == self.table.name {
             self.draft.target.check_shared_name()?;
         }

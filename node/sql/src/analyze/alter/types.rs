@@ -89,10 +89,13 @@ impl Drafter<'_> {
             let message = "cannot specify USING when altering type of generated column";
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         }
-        // A generated column gets back the digits that its old type has rounded away.
-        let digits = |it: TypeSpec| (it.precision_scale().map(|it| it.1), it.fraction());
-        let gains_digits = is_generated && digits(old.spec) != digits(spec);
-        if !gains_digits && widened(&value, at, old.spec).is_some_and(|it| widens(it, spec)) {
+        // A generated column gets back the digits or spaces that its old type has cut off.
+        let cut = |it: TypeSpec| {
+            let it = it.element().unwrap_or(it);
+            (it.precision_scale().map(|it| it.1), it.fraction(), it.max_chars())
+        };
+        let is_recomputed = is_generated && cut(old.spec) != cut(spec);
+        if !is_recomputed && widened(&value, at, old.spec).is_some_and(|it| widens(it, spec)) {
             return Ok(());
         }
         let using = using.map(|e| with_qualified_types(info, catalog, database, e)).transpose()?;
