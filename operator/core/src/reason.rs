@@ -99,6 +99,7 @@ reasons! {
     PodCreationFailed: Waiting,
     PodSandboxFailed: Waiting,
     PodUnschedulable: Waiting,
+    PredecessorTerminating: Waiting,
     Preflight: Waiting,
     ProxyFailing: Waiting,
     QuorumHealthy: Current,

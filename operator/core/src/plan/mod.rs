@@ -254,6 +254,8 @@ pub enum HaltReason {
     NameConflict,
     /// The spec has less security than the volumes that it would adopt, or another repository.
     AdoptionRefused,
+    /// The claims of a former cluster of the same name are still being deleted.
+    PredecessorTerminating,
 }
 
 impl From<HaltReason> for Reason {
@@ -264,6 +266,7 @@ impl From<HaltReason> for Reason {
             HaltReason::BootstrapVolumeLost => Reason::BootstrapVolumeLost,
             HaltReason::NameConflict => Reason::NameConflict,
             HaltReason::AdoptionRefused => Reason::AdoptionRefused,
+            HaltReason::PredecessorTerminating => Reason::PredecessorTerminating,
         }
     }
 }

@@ -14,7 +14,29 @@ use crate::plan::{Plan, Step};
 pub(crate) fn is_initialized(status: &CrdbClusterStatus, observed: &Observed) -> bool {
     conditions::is_true(&status.conditions, conditions::INITIALIZED)
         || observed.responses.values().any(|response| response.view().is_some())
-        || live_volumes(observed).any(|(_, volume)| volume.mark.cluster_id.is_some())
+        || (stores(observed).next().is_some() && check_predecessor(status, observed).is_ok())
+}
+
+/// Fails while all stores that a new object could adopt are being deleted. With their id it would
+/// wait for their data forever.
+pub(super) fn check_predecessor(
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+) -> Result<(), String> {
+    let is_new = status.cluster_id.is_none() && observed.slots.is_empty();
+    let claims = stores(observed).map(|(slot, it)| it.terminating.then(|| slot.volume_claim()));
+    match claims.collect::<Option<Vec<_>>>() {
+        Some(claims) if is_new && !claims.is_empty() => Err(format!(
+            "waiting for the deletion of the claims of a former cluster of this name: {}",
+            claims.join(", ")
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the volumes that are marked as holding the store of a member.
+fn stores(observed: &Observed) -> impl Iterator<Item = (&SlotName, &VolumeView)> {
+    live_volumes(observed).filter(|(_, volume)| volume.mark.cluster_id.is_some())
 }
 
 fn live_volumes(observed: &Observed) -> impl Iterator<Item = (&SlotName, &VolumeView)> {

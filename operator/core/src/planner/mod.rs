@@ -92,11 +92,15 @@ pub fn plan(
     plan.restore.is_pending = is_restore_pending(&desired.spec, status, observed);
     plan.restore.status.clone_from(&status.restore);
     if let Err(halt) = plan_membership(desired, status, observed, fresh_id, &mut plan) {
+        let requeue_after = match halt.reason {
+            HaltReason::PredecessorTerminating => limits.requeue_waiting,
+            _ => limits.requeue_settled,
+        };
         return Plan {
             halt: Some(halt),
             read_only: true,
             decommissions: Vec::new(),
-            requeue_after: limits.requeue_settled,
+            requeue_after,
             ..plan
         };
     }
@@ -150,6 +154,8 @@ fn plan_membership(
     let halt = |reason| move |message| Halt { reason, message };
     // Identity comes first: no step is safe while a volume may belong to another cluster.
     plan.cluster_id.clone_from(&status.cluster_id);
+    identity::check_predecessor(status, observed)
+        .map_err(halt(HaltReason::PredecessorTerminating))?;
     plan.cluster_id =
         identity::cluster_id(status, observed).map_err(halt(HaltReason::StaleVolume))?;
     security::check_secret_names(observed).map_err(halt(HaltReason::NameConflict))?;

@@ -3,8 +3,8 @@
 //!
 //! Setup commands:
 //! - Spec and status: `declare`, `spec` (sets a value at a JSON pointer), `forget-status`.
-//! - Kubernetes: `pod`, `volume`, `external`, `marked` (writes the planned volume marks), `written`
-//!   (writes the restart request to the StatefulSets).
+//! - Kubernetes: `pod`, `volume`, `no-volumes`, `external`, `marked` (writes the planned volume
+//!   marks), `written` (writes the restart request to the StatefulSets).
 //! - Database: `response`, `ranges`, `liveness`, `membership`, `draining`, `damaged`, `verdict` (of
 //!   a preflight check), `progress` (of a decommission), `zone` (a stored zone configuration).
 //! - Outcomes: `conflict`, `reject` (a rejected write), `fail` (a failed step), `zone-error` (a
@@ -112,6 +112,7 @@ impl goldenscript::Runner for Scenario {
             ("pod", [slot, state]) => self.pod(slot, state, &keys)?,
             ("response", [slot, response]) => self.response(slot, response, &keys)?,
             ("volume", [slot]) => self.volume(slot, &keys)?,
+            ("no-volumes", []) => self.observed.volumes.clear(),
             ("machine", [zone]) => {
                 let labels = [(LABEL_TOPOLOGY_ZONE.to_owned(), (*zone).to_owned())].into();
                 let labels = keys.get("error").cloned().map_or(Ok(labels), Err);
