@@ -143,10 +143,14 @@ fn cached_plans_are_reused_while_they_are_valid() {
             run(&mut b, reset).await.unwrap();
             assert!(b.cached(sql, &[]).is_some(), "{reset}");
         }
-        // A schema change invalidates the cached plan, and executing the statement refreshes it.
+        // A schema change invalidates the entry. An execution does not renew it, because it keeps
+        // the old types of the parameters.
         run(&mut elsewhere, "CREATE TABLE u (id INT PRIMARY KEY)").await.unwrap();
         assert!(a.cached(sql, &[]).is_none());
         assert_eq!(a.execute(&prepared, &[], &cancel, true).await.unwrap().rows.len(), 1);
+        assert!(a.cached(sql, &[]).is_none());
+        let again = Arc::new(a.prepare(&parsed(sql), &[]).await.unwrap());
+        a.cache(sql, &[], &again);
         assert!(a.cached(sql, &[]).is_some());
         run(&mut elsewhere, "DROP TABLE t").await.unwrap();
         assert!(a.cached(sql, &[]).is_none());
