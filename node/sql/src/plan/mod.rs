@@ -38,7 +38,7 @@ pub(crate) use lookup::KeyLookup;
 pub(crate) use min_max::optimize_min_max;
 pub(crate) use order::MergeKey;
 pub(crate) use padding::Padding;
-pub(crate) use prepared::{CachedPlan, Fingerprint, PlanSettings, PlanTables};
+pub(crate) use prepared::{CachedPlan, Fingerprint, PlanSettings, PlanTables, UnnamedStatement};
 pub use prepared::{Column, Prepared};
 pub(crate) use program::ScanPushdown;
 pub(crate) use pushdown::{is_volatile, push_filter, use_columns, with_condition};

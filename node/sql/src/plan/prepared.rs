@@ -143,3 +143,10 @@ impl Prepared {
         drop(old);
     }
 }
+
+/// The unnamed statement of a connection.
+pub(crate) struct UnnamedStatement {
+    pub(crate) prepared: Arc<Prepared>,
+    /// The types that the client has given.
+    pub(crate) param_oids: Vec<u32>,
+}

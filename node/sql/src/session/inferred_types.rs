@@ -13,14 +13,7 @@ use super::Session;
 use super::prepare::given_types;
 use crate::catalog::Snapshot;
 use crate::kv::retry_error;
-use crate::plan::Prepared;
-
-/// The unnamed statement of a connection.
-pub(super) struct UnnamedStatement {
-    prepared: Arc<Prepared>,
-    /// The types that the client has given.
-    param_oids: Vec<u32>,
-}
+use crate::plan::{Prepared, UnnamedStatement};
 
 /// Whether a client that gave the types `param_oids` has left that of a parameter open.
 pub(super) fn has_inferred(prepared: &Prepared, param_oids: &[u32]) -> bool {

@@ -86,7 +86,7 @@ use crate::context::SessionInfo;
 use crate::expr::{Env, Vars, backend_pid};
 use crate::func::version_text;
 use crate::node::SqlNode;
-use crate::plan::PlanSettings;
+use crate::plan::{PlanSettings, UnnamedStatement};
 use crate::statement_stats::StatsScope;
 use crate::tables::{CatalogNames, SYSTEM_TABLES};
 
@@ -129,7 +129,7 @@ pub struct Session {
     /// False only if the session has no temporary schema in any database.
     may_have_temporary: bool,
     /// The unnamed statement, if the type of one of its parameters is inferred.
-    unnamed: Option<inferred_types::UnnamedStatement>,
+    unnamed: Option<UnnamedStatement>,
     /// Whether the session has ever created a table that a commit empties or drops.
     has_commit_actions: bool,
     /// The catalog version that the session's rights come from.
