@@ -1,8 +1,9 @@
 //! The foreign key work that writes have caused and that is still to be done.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crdb_keys::Key;
 use crdb_value::{Result, Row, RowSet, SqlType};
 
 use super::context::row_memory;
@@ -32,6 +33,8 @@ pub(super) struct KeyActions {
     pub(super) reference: Arc<Reference>,
     /// The old key of each row and, unless the row was deleted, its new key.
     pub(super) changes: Vec<(Row, Option<Row>)>,
+    /// The referencing rows that have already followed these changes through another foreign key.
+    pub(super) followed: BTreeSet<Key>,
 }
 
 impl ForeignKeyPlan {
@@ -85,7 +88,11 @@ impl PendingKeys {
     pub(super) fn add_action(&mut self, reference: &Arc<Reference>, old: Row, new: Option<Row>) {
         self.bytes += row_memory(&old) + new.as_deref().map_or(0, row_memory);
         self.added += 1;
-        let empty = || KeyActions { reference: Arc::clone(reference), changes: Vec::new() };
+        let empty = || KeyActions {
+            reference: Arc::clone(reference),
+            changes: Vec::new(),
+            followed: BTreeSet::new(),
+        };
         let actions =
             self.actions.entry((reference.key.desc.oid, new.is_none())).or_insert_with(empty);
         actions.changes.push((old, new));

@@ -30,6 +30,7 @@ mod lookups;
 mod mutable_expressions;
 mod online_changes;
 mod order;
+mod overlapping_keys;
 mod partitions;
 mod prepared;
 mod privilege_table;

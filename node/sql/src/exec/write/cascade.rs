@@ -3,12 +3,15 @@
 //! An action changes referencing rows through the same code as a statement, which may queue further
 //! actions. They run one after the other until none is left, and the checks run last.
 
+use std::sync::Arc;
+
 use crdb_value::{Datum, Result, Row, RowMap, SqlError, cast};
 
 use super::change::{delete_rows, update_rows};
 use super::foreign_key::{ProbeScan, check_at_end, check_early};
 use super::rows::complete_row;
 use crate::catalog::elements::KeyAction;
+use crate::encoding::encode_row_key;
 use crate::exec::ExecCtx;
 use crate::exec::apply::default_value;
 use crate::exec::build::build;
@@ -62,19 +65,19 @@ pub(super) async fn run_actions(
         if has_ended {
             ctx.txn.renew_snapshot()?;
         }
-        let (memory, KeyActions { reference, changes }) = (ctx.memory, actions);
+        let (memory, reference) = (ctx.memory, Arc::clone(&actions.reference));
         let bytes = |(old, new): &(Row, Option<Row>)| {
             row_memory(old) + new.as_deref().map_or(0, row_memory)
         };
-        let bytes: usize = changes.iter().map(bytes).sum();
+        let bytes: usize = actions.changes.iter().map(bytes).sum();
         match if is_delete { reference.on_delete } else { reference.on_update } {
             KeyAction::Cascade if is_delete => {
-                delete_referencing(ctx, rules, &reference, changes).await?
+                delete_referencing(ctx, rules, &reference, actions.changes).await?
             }
             action => {
                 // The child's defaults and checks are its owner's text, not the statement's.
                 let before = ctx.run_as(reference.key.child.scan.table.acl.owner());
-                let updated = update_referencing(ctx, rules, &reference, action, changes).await;
+                let updated = update_referencing(ctx, rules, action, actions).await;
                 ctx.replaced_env = before;
                 updated?
             }
@@ -121,10 +124,10 @@ async fn delete_referencing(
 async fn update_referencing(
     ctx: &mut ExecCtx<'_>,
     rules: &WriteRules,
-    reference: &Reference,
     action: KeyAction,
-    changes: Vec<(Row, Option<Row>)>,
+    KeyActions { reference, changes, followed }: KeyActions,
 ) -> Result<()> {
+    let reference = &*reference;
     let probe = reference.rows.as_ref().ok_or_else(unplanned_error)?;
     let child = rules.of(probe.scan.table.id).ok_or_else(unplanned_error)?;
     let groups = key_groups(ctx, probe, &changes);
@@ -135,6 +138,9 @@ async fn update_referencing(
         while let Some(rows) = scan.next(ctx).await? {
             for old in rows {
                 ctx.yield_budget.spend().await?;
+                if !followed.is_empty() && followed.contains(&encode_row_key(&child.table, &old)) {
+                    continue;
+                }
                 let value = probe.value(&old);
                 let new_key = new_keys.get(&value).and_then(Option::as_deref).unwrap_or_default();
                 let mut new = old.clone();
@@ -159,7 +165,31 @@ async fn update_referencing(
             }
         }
     }
+    if action == KeyAction::Cascade {
+        mark_followed(ctx, reference, &updates);
+    }
     update_rows(ctx, child, updates, true).await.map(drop)
+}
+
+/// Keeps the queued actions of other keys between the same two tables from the rows whose shared
+/// columns `done` changes. They would take a new value for the old key of another row.
+fn mark_followed(ctx: &mut ExecCtx<'_>, done: &Reference, updates: &[(Row, Row)]) {
+    let tables = |it: &Reference| (it.key.parent.scan.table.id, it.key.child.scan.table.id);
+    let table = &done.key.child.scan.table;
+    // These updates change the referenced table again, so its actions must see all rows.
+    if table.id == done.key.parent.scan.table.id {
+        return;
+    }
+    let queued = ctx.foreign_keys.actions.values_mut();
+    for other in queued.filter(|it| tables(&it.reference) == tables(done)) {
+        let probe = &other.reference.key.child;
+        let followed = updates.iter().filter(|(old, new)| {
+            other.followed.remove(&encode_row_key(table, old))
+                || probe.value(old) != probe.value(new)
+        });
+        let keys = Vec::from_iter(followed.map(|(_, new)| encode_row_key(table, new)));
+        other.followed.extend(keys);
+    }
 }
 
 /// Converts the `nth` value of a referenced key to the type of its referencing column.
