@@ -130,9 +130,14 @@ impl Batches {
         (held > 0).then(|| std::mem::take(&mut self.batch))
     }
 
-    /// Takes all batches, in the order in which they were filled.
-    fn take(&mut self) -> impl Iterator<Item = RaftBatch> + use<> {
-        std::mem::take(&mut self.full).into_iter().chain(self.take_open())
+    /// Moves all batches to `out`, in the order in which they were filled.
+    fn drain_into(&mut self, to: StoreId, out: &mut Vec<(StoreId, RaftBatch)>) {
+        if !self.full.is_empty() {
+            out.extend(std::mem::take(&mut self.full).into_iter().map(|batch| (to, batch)));
+        }
+        if let Some(batch) = self.take_open() {
+            out.push((to, batch));
+        }
     }
 }
 
@@ -247,14 +252,18 @@ impl Outbox {
             }
             peer.deferrable_bytes = 0;
             peer.hold_until = sent.mono.after(self.batching_interval);
-            let prompt = peer.prompt.take().map(|batch| RaftBatch { prompt: true, ..batch });
-            for mut batch in prompt.chain(peer.bulk.take()) {
+            // A batch is a large value, so it is moved once and stamped in place.
+            let first = batches.len();
+            peer.prompt.drain_into(*to, &mut batches);
+            let prompt_count = batches.len() - first;
+            peer.bulk.drain_into(*to, &mut batches);
+            for (at, (_, batch)) in batches[first..].iter_mut().enumerate() {
+                batch.prompt = at < prompt_count;
                 peer.sequence += 1;
                 peer.ring.push_back((peer.sequence, sent));
                 batch.incarnation = self.incarnation;
                 batch.sequence = peer.sequence;
                 batch.sent_at = Some(sent.timestamp.into());
-                batches.push((*to, batch));
             }
         }
         batches

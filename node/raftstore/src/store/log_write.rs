@@ -117,7 +117,10 @@ impl<E: Engine> Store<E> {
     /// Whether the running sync takes much longer than the recent ones, while another store still
     /// has a fresh stamp to acknowledge with. Stores that are all slow keep their leases.
     pub(super) fn is_sync_stalled(&self) -> bool {
-        let timeout = STAMP_VALIDITY + self.log.stamp_lead(&self.config().limits) / 2;
-        self.log.running_since().is_some_and(|it| self.outbox.acknowledged() > it.after(timeout))
+        let acknowledged = self.outbox.acknowledged();
+        self.log.running_since().filter(|since| acknowledged > *since).is_some_and(|since| {
+            let timeout = STAMP_VALIDITY + self.log.stamp_lead(&self.config().limits) / 2;
+            acknowledged > since.after(timeout)
+        })
     }
 }
