@@ -48,12 +48,17 @@ impl Database {
 
     pub(crate) fn encode(&self, batch: &WriteBatch) -> rocksdb::WriteBatch {
         let mut out = rocksdb::WriteBatch::with_capacity_bytes(batch.byte_size() + 64);
+        // The binding looks a family up by its name.
+        let mut handles = [None; Family::ALL.len()];
+        let mut handle = |family: Family| {
+            *handles[usize::from(family.code())].get_or_insert_with(|| self.family(family))
+        };
         for op in batch.ops() {
             match op {
-                Op::Put { family, key, value } => out.put_cf(self.family(*family), key, value),
-                Op::Delete { family, key } => out.delete_cf(self.family(*family), key),
+                Op::Put { family, key, value } => out.put_cf(handle(*family), key, value),
+                Op::Delete { family, key } => out.delete_cf(handle(*family), key),
                 Op::DeleteRange { family, start, end } if start < end => {
-                    out.delete_range_cf(self.family(*family), start, end);
+                    out.delete_range_cf(handle(*family), start, end);
                 }
                 Op::DeleteRange { .. } => {}
             }
