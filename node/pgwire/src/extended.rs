@@ -21,7 +21,10 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         if name.is_empty() {
             self.unnamed = None;
         }
-        let prepared = match self.session.cached(query, types) {
+        // Only the unnamed statement fails on outdated types, so a named one must not share it.
+        let unnamed = self.unnamed.as_ref().and_then(|it| it.prepared.as_ref());
+        let is_unnamed = |found: &Arc<Prepared>| unnamed.is_some_and(|it| Arc::ptr_eq(it, found));
+        let prepared = match self.session.cached(query, types).filter(|it| !is_unnamed(it)) {
             Some(prepared) => Some(prepared),
             None => self.prepare(query, types).await?,
         };
@@ -29,8 +32,6 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             self.session.set_unnamed(prepared.as_ref(), types);
             self.unnamed = Some(Statement { prepared });
         } else {
-            // The cache may have given both the same statement.
-            self.session.set_unnamed(None, &[]);
             self.session.add_statement(name, prepared)?;
         }
         self.output.parse_complete();
