@@ -1,6 +1,7 @@
 //! Plans the rules of a write: the constraints and indexes of its table, and of all tables that its
 //! referential actions can reach.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -76,6 +77,24 @@ impl Changes {
     }
 }
 
+/// Returns a foreign key as writes enforce it. One that is still being added has no actions if it
+/// shares a column and its parent with an established key: its statement may fail, and must not
+/// have deleted or changed the rows that the other key protects.
+fn enforced_key<'k>(child: &TableDesc, key: &'k ForeignKey) -> Cow<'k, ForeignKey> {
+    let added = child.elements.pending_alteration().map_or(&[][..], |it| &it.added_keys);
+    let is_new = |it: &ForeignKey| it.validity() == Validity::Adding || added.contains(&it.oid);
+    let overlaps = |it: &ForeignKey| {
+        !is_new(it)
+            && it.parent == key.parent
+            && it.columns.iter().any(|id| key.columns.contains(id))
+    };
+    if !is_new(key) || !child.elements.foreign_keys.iter().any(overlaps) {
+        return Cow::Borrowed(key);
+    }
+    let no_action = KeyAction::NoAction.into();
+    Cow::Owned(ForeignKey { on_delete: no_action, on_update: no_action, ..key.clone() })
+}
+
 /// Plans the rules of a table for a schema change job, and lists the tables that they use.
 pub(crate) fn job_rules(
     info: &SessionInfo,
@@ -143,7 +162,7 @@ impl Analyzer<'_> {
             open.pop().and_then(|id| Some((id, written.get(&id)?.clone())))
         {
             for (child, key) in self.snapshot.foreign_keys_to(id) {
-                let caused = changes.caused_by(key).with_generated(child);
+                let caused = changes.caused_by(&enforced_key(child, key)).with_generated(child);
                 if caused == Changes::default() {
                     continue;
                 }
@@ -307,6 +326,7 @@ impl Analyzer<'_> {
         key: &ForeignKey,
         changes: &Changes,
     ) -> Result<Reference> {
+        let key = &*enforced_key(child, key);
         let (on_delete, on_update) = (changes.on_delete(key), key.on_update());
         let writes = changes.caused_by(key) != Changes::default();
         let referenced = column_types(parent, &key.parent_columns);
