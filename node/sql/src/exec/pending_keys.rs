@@ -1,14 +1,15 @@
 //! The foreign key work that writes have caused and that is still to be done.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crdb_keys::Key;
 use crdb_value::{Result, Row, RowSet, SqlType};
 
 use super::context::row_memory;
+use crate::catalog::elements::KeyAction;
+use crate::limits::Limits;
 use crate::memory::out_of_memory;
-use crate::plan::{ForeignKeyPlan, Reference};
+use crate::plan::{ForeignKeyPlan, Reference, WriteRules};
 
 /// The event after which a key value has to be checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,8 +34,46 @@ pub(super) struct KeyActions {
     pub(super) reference: Arc<Reference>,
     /// The old key of each row and, unless the row was deleted, its new key.
     pub(super) changes: Vec<(Row, Option<Row>)>,
-    /// The referencing rows that have already followed these changes through another foreign key.
-    pub(super) followed: BTreeSet<Key>,
+}
+
+/// The work of one foreign key in a round of referential actions.
+pub(super) enum RoundStep {
+    Restrict(KeyChecks),
+    Delete(KeyActions),
+    Update(KeyAction, KeyActions),
+}
+
+impl RoundStep {
+    fn key(&self) -> &ForeignKeyPlan {
+        match self {
+            Self::Restrict(checks) => &checks.key,
+            Self::Delete(actions) | Self::Update(_, actions) => &actions.reference.key,
+        }
+    }
+
+    pub(super) fn child_table(&self) -> u64 {
+        self.key().child.scan.table.id
+    }
+
+    /// The step's share of [`PendingKeys::bytes`].
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Self::Restrict(checks) => checks.bytes(),
+            Self::Delete(actions) | Self::Update(_, actions) => {
+                actions.changes.iter().map(change_bytes).sum()
+            }
+        }
+    }
+}
+
+fn change_bytes((old, new): &(Row, Option<Row>)) -> usize {
+    row_memory(old) + new.as_deref().map_or(0, row_memory)
+}
+
+impl KeyChecks {
+    pub(super) fn bytes(&self) -> usize {
+        self.values.iter().map(|value| row_memory(value)).sum()
+    }
 }
 
 impl ForeignKeyPlan {
@@ -86,16 +125,45 @@ impl PendingKeys {
     }
 
     pub(super) fn add_action(&mut self, reference: &Arc<Reference>, old: Row, new: Option<Row>) {
-        self.bytes += row_memory(&old) + new.as_deref().map_or(0, row_memory);
+        let (is_delete, change) = (new.is_none(), (old, new));
+        self.bytes += change_bytes(&change);
         self.added += 1;
-        let empty = || KeyActions {
-            reference: Arc::clone(reference),
-            changes: Vec::new(),
-            followed: BTreeSet::new(),
+        let empty = || KeyActions { reference: Arc::clone(reference), changes: Vec::new() };
+        let actions = self.actions.entry((reference.key.desc.oid, is_delete)).or_insert_with(empty);
+        actions.changes.push(change);
+    }
+
+    /// Whether the work should no longer be put off, because of its memory.
+    pub(super) fn is_large(&self, limits: &Limits) -> bool {
+        self.bytes > limits.memory_bytes / 4
+    }
+
+    /// Takes the actions, and the RESTRICT checks whose outcome an action could change. They are in
+    /// the order in which their referenced tables were `changed`, and then the oldest key first.
+    pub(super) fn take_round(&mut self, rules: &WriteRules, changed: &[u64]) -> Vec<RoundStep> {
+        let is_due = |it: &KeyChecks| {
+            it.event == KeyEvent::Restricted
+                && rules.of(it.key.parent.scan.table.id).is_some()
+                && rules.has_action_on(it.key.child.scan.table.id)
         };
-        let actions =
-            self.actions.entry((reference.key.desc.oid, new.is_none())).or_insert_with(empty);
-        actions.changes.push((old, new));
+        let (due, later): (BTreeMap<_, _>, _) =
+            std::mem::take(&mut self.checks).into_iter().partition(|(_, it)| is_due(it));
+        self.checks = later;
+        let checks = self.failed.extract_if(.., |it| is_due(it)).chain(due.into_values());
+        let mut steps: Vec<_> = checks.map(RoundStep::Restrict).collect();
+        for ((_, is_delete), actions) in std::mem::take(&mut self.actions) {
+            let Reference { on_delete, on_update, .. } = *actions.reference;
+            steps.push(match (is_delete, on_delete) {
+                (true, KeyAction::Cascade) => RoundStep::Delete(actions),
+                (true, _) => RoundStep::Update(on_delete, actions),
+                (false, _) => RoundStep::Update(on_update, actions),
+            });
+        }
+        steps.sort_by_cached_key(|step| {
+            let key = step.key();
+            (changed.iter().position(|table| *table == key.parent.scan.table.id), key.desc.oid)
+        });
+        steps
     }
 }
 

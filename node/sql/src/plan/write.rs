@@ -111,6 +111,20 @@ impl WriteRules {
     pub(crate) fn of(&self, table: u64) -> Option<&TableRules> {
         [&self.target].into_iter().chain(&self.cascades).find(|it| it.table.id == table)
     }
+
+    /// Whether a referential action can write this table.
+    pub(crate) fn has_action_on(&self, table: u64) -> bool {
+        self.reenters_target && table == self.target.table.id
+            || self.cascades.iter().any(|it| it.table.id == table)
+    }
+
+    /// Whether the outcome of an ON DELETE RESTRICT depends on the actions that run before it.
+    pub(crate) fn has_ordered_restrict(&self) -> bool {
+        let tables = [&self.target].into_iter().chain(&self.cascades);
+        tables.flat_map(|it| &it.references).any(|it| {
+            it.on_delete == KeyAction::Restrict && self.has_action_on(it.key.child.scan.table.id)
+        })
+    }
 }
 
 /// The indexes and constraints that a change of one table's rows involves.

@@ -1,10 +1,16 @@
 //! Referential actions: CASCADE, SET NULL and SET DEFAULT.
 //!
 //! An action changes referencing rows through the same code as a statement, which may queue further
-//! actions. They run one after the other until none is left, and the checks run last.
+//! actions. Those run in the next *round*, so the order is breadth-first, as in PostgreSQL.
+//! RESTRICT is checked in its turn among the actions, and all other checks run last.
+//!
+//! A round updates each table once, after all its actions have read that table. One row's new key
+//! may be another's old key, so an action that saw the writes of another could move a row twice.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
+use crdb_keys::Key;
 use crdb_value::{Datum, Result, Row, RowMap, SqlError, cast};
 
 use super::change::{delete_rows, update_rows};
@@ -16,8 +22,8 @@ use crate::exec::ExecCtx;
 use crate::exec::apply::default_value;
 use crate::exec::build::build;
 use crate::exec::context::row_memory;
-use crate::exec::pending_keys::{DeferredChecks, KeyActions, KeyEvent};
-use crate::plan::{KeyProbe, Reference, WriteRules};
+use crate::exec::pending_keys::{DeferredChecks, KeyActions, KeyEvent, RoundStep};
+use crate::plan::{KeyProbe, Reference, TableRules, WriteRules};
 
 /// Runs the actions and checks of a statement that has written all its rows.
 pub(crate) async fn finish_statement(
@@ -48,7 +54,9 @@ pub(super) async fn relieve_queue(
     }
     ctx.foreign_keys.added = 0;
     // An action on the target table would make the rows stale that the statement has read ahead.
-    if only_deletes && !rules.reenters_target {
+    let can_run = only_deletes && !rules.reenters_target;
+    // The outcome of RESTRICT should not depend on where a batch ends.
+    if can_run && (!rules.has_ordered_restrict() || ctx.foreign_keys.is_large(ctx.limits)) {
         Box::pin(run_actions(ctx, rules, false)).await?;
     }
     Box::pin(check_early(ctx)).await
@@ -61,29 +69,27 @@ pub(super) async fn run_actions(
     rules: &WriteRules,
     has_ended: bool,
 ) -> Result<()> {
-    while let Some(((_, is_delete), actions)) = ctx.foreign_keys.actions.pop_first() {
-        if has_ended {
-            ctx.txn.renew_snapshot()?;
-        }
-        let (memory, reference) = (ctx.memory, Arc::clone(&actions.reference));
-        let bytes = |(old, new): &(Row, Option<Row>)| {
-            row_memory(old) + new.as_deref().map_or(0, row_memory)
-        };
-        let bytes: usize = actions.changes.iter().map(bytes).sum();
-        match if is_delete { reference.on_delete } else { reference.on_update } {
-            KeyAction::Cascade if is_delete => {
-                delete_referencing(ctx, rules, &reference, actions.changes).await?
+    let (memory, mut changed_tables) = (ctx.memory, Vec::new());
+    while !ctx.foreign_keys.actions.is_empty() {
+        let mut steps = ctx.foreign_keys.take_round(rules, &changed_tables).into_iter();
+        let mut unwritten: BTreeMap<u64, TableUpdates> = BTreeMap::new();
+        changed_tables.clear();
+        while let Some(step) = steps.next() {
+            if has_ended {
+                ctx.txn.renew_snapshot()?;
             }
-            action => {
-                // The child's defaults and checks are its owner's text, not the statement's.
-                let before = ctx.run_as(reference.key.child.scan.table.acl.owner());
-                let updated = update_referencing(ctx, rules, action, actions).await;
-                ctx.replaced_env = before;
-                updated?
+            let (table, bytes) = (step.child_table(), step.bytes());
+            let child = rules.of(table).ok_or_else(unplanned_error)?;
+            let updates = unwritten.entry(table).or_default();
+            if updates.run_step(ctx, child, step).await? {
+                changed_tables.push(table);
             }
+            if steps.as_slice().iter().all(|later| later.child_table() != table) {
+                updates.write(ctx, child).await?;
+            }
+            ctx.foreign_keys.bytes -= bytes;
+            ctx.memory = memory + unwritten.values().map(|it| it.bytes).sum::<usize>();
         }
-        ctx.foreign_keys.bytes -= bytes;
-        ctx.memory = memory;
     }
     Ok(())
 }
@@ -102,94 +108,180 @@ fn key_groups(
     changes.chunks(size).map(|chunk| chunk.iter().map(|(old, _)| old.clone()).collect()).collect()
 }
 
-async fn delete_referencing(
-    ctx: &mut ExecCtx<'_>,
-    rules: &WriteRules,
-    reference: &Reference,
-    changes: Vec<(Row, Option<Row>)>,
-) -> Result<()> {
-    let probe = reference.rows.as_ref().ok_or_else(unplanned_error)?;
-    let child = rules.of(probe.scan.table.id).ok_or_else(unplanned_error)?;
-    for values in key_groups(ctx, probe, &changes) {
-        let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
-        while let Some(rows) = scan.next(ctx).await? {
-            delete_rows(ctx, child, &rows).await?;
-        }
-    }
-    Ok(())
+/// The updates of one table that a round has yet to write.
+#[derive(Default)]
+struct TableUpdates {
+    /// The old and the new value of each row, by its old primary key.
+    rows: BTreeMap<Key, (Row, Row)>,
+    bytes: usize,
 }
 
-/// Sets the referencing columns. All rows are read before the first is written, because one row's
-/// new key may be another's old key.
-async fn update_referencing(
-    ctx: &mut ExecCtx<'_>,
-    rules: &WriteRules,
-    action: KeyAction,
-    KeyActions { reference, changes, followed }: KeyActions,
-) -> Result<()> {
-    let reference = &*reference;
-    let probe = reference.rows.as_ref().ok_or_else(unplanned_error)?;
-    let child = rules.of(probe.scan.table.id).ok_or_else(unplanned_error)?;
-    let groups = key_groups(ctx, probe, &changes);
-    let new_keys: RowMap<Option<Row>> = changes.into_iter().collect();
-    let mut updates = Vec::new();
-    for values in groups {
-        let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
-        while let Some(rows) = scan.next(ctx).await? {
-            for old in rows {
-                ctx.yield_budget.spend().await?;
-                if !followed.is_empty() && followed.contains(&encode_row_key(&child.table, &old)) {
-                    continue;
+impl TableUpdates {
+    /// Runs a step on the table, and returns whether it has found rows to change.
+    async fn run_step(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        child: &TableRules,
+        step: RoundStep,
+    ) -> Result<bool> {
+        match step {
+            RoundStep::Restrict(mut checks) => {
+                checks.retain_suspects(ctx).await?;
+                // An earlier action may have cleared a column that it shares with this key.
+                if !checks.values.is_empty() && !self.rows.is_empty() {
+                    self.write(ctx, child).await?;
+                    checks.retain_suspects(ctx).await?;
                 }
-                let value = probe.value(&old);
-                let new_key = new_keys.get(&value).and_then(Option::as_deref).unwrap_or_default();
-                let mut new = old.clone();
-                for (nth, at) in probe.columns.iter().enumerate() {
-                    let value = match (action, reference.defaults.get(nth)) {
-                        (KeyAction::Cascade, _) => copied_value(ctx, reference, nth, new_key)?,
-                        (KeyAction::SetDefault, Some(Some(default))) => {
-                            default_value(ctx, default, build).await?
-                        }
-                        _ => Datum::Null,
-                    };
-                    new.get_mut(*at).into_iter().for_each(|slot| *slot = value.clone());
-                }
-                if action == KeyAction::SetDefault || probe.value(&new) == value {
-                    // The default may be the very key that is gone, and so may the new key once it
-                    // is converted to the referencing type.
-                    ctx.foreign_keys.add_check(&reference.key, KeyEvent::Removed, value);
-                }
-                complete_row(ctx, child, &mut new)?;
-                ctx.reserve_memory(row_memory(&old) + row_memory(&new))?;
-                updates.push((old, new));
+                checks.check_suspects(ctx).await.map(|()| false)
+            }
+            RoundStep::Delete(actions) => self.delete_referencing(ctx, child, actions).await,
+            RoundStep::Update(action, actions) => {
+                // The child's defaults and checks are its owner's text, not the statement's.
+                let before = ctx.run_as(child.table.acl.owner());
+                let found = self.update_referencing(ctx, action, actions).await;
+                ctx.replaced_env = before;
+                found
             }
         }
     }
-    if action == KeyAction::Cascade {
-        mark_followed(ctx, reference, &updates);
+
+    async fn delete_referencing(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        child: &TableRules,
+        KeyActions { reference, changes }: KeyActions,
+    ) -> Result<bool> {
+        let probe = reference.rows.as_ref().ok_or_else(unplanned_error)?;
+        let mut has_found = false;
+        for values in key_groups(ctx, probe, &changes) {
+            let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
+            while let Some(mut rows) = scan.next(ctx).await? {
+                if !self.rows.is_empty() {
+                    rows.retain(|row| self.release_for_delete(probe, row));
+                }
+                has_found |= !rows.is_empty();
+                delete_rows(ctx, child, &rows).await?;
+            }
+        }
+        Ok(has_found)
     }
-    update_rows(ctx, child, updates, true).await.map(drop)
+
+    /// Drops the update of a row that is to be deleted. Returns false instead if that update ends
+    /// its reference to the deleted row.
+    fn release_for_delete(&mut self, probe: &KeyProbe, row: &[Datum]) -> bool {
+        let key = encode_row_key(&probe.scan.table, row);
+        if self.rows.get(&key).is_some_and(|(old, new)| probe.value(old) != probe.value(new)) {
+            return false;
+        }
+        self.rows.remove(&key);
+        true
+    }
+
+    /// Sets the referencing columns, without writing the rows.
+    async fn update_referencing(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        action: KeyAction,
+        KeyActions { reference, changes }: KeyActions,
+    ) -> Result<bool> {
+        let probe = reference.rows.as_ref().ok_or_else(unplanned_error)?;
+        let groups = key_groups(ctx, probe, &changes);
+        let new_keys: RowMap<Option<Row>> = changes.into_iter().collect();
+        let mut has_found = false;
+        for values in groups {
+            let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
+            while let Some(rows) = scan.next(ctx).await? {
+                has_found |= !rows.is_empty();
+                for old in rows {
+                    ctx.yield_budget.spend().await?;
+                    let value = probe.value(&old);
+                    let key = new_keys.get(&value).and_then(Option::as_deref).unwrap_or_default();
+                    let new = updated_row(ctx, &reference, action, &old, key).await?;
+                    if action == KeyAction::SetDefault || probe.value(&new) == value {
+                        // The default may be the very key that is gone, and so may the new key once
+                        // it is converted to the referencing type.
+                        ctx.foreign_keys.add_check(&reference.key, KeyEvent::Removed, value);
+                    }
+                    let bytes = self.merge(probe, action, old, new);
+                    self.bytes += bytes;
+                    ctx.reserve_memory(bytes)?;
+                }
+            }
+        }
+        Ok(has_found)
+    }
+
+    /// Adds an action's update of a row, and returns its memory. Where two keys share a column, the
+    /// later action applies only if it is a cascade of the same value. Otherwise the row no longer
+    /// has the old key, and its new one is checked.
+    fn merge(&mut self, probe: &KeyProbe, action: KeyAction, old: Row, new: Row) -> usize {
+        let key = encode_row_key(&probe.scan.table, &old);
+        let bytes = key.len() + row_memory(&old) + row_memory(&new);
+        let merged = match self.rows.entry(key) {
+            Entry::Occupied(known) => &mut known.into_mut().1,
+            Entry::Vacant(vacant) => {
+                vacant.insert((old, new));
+                return bytes;
+            }
+        };
+        let agrees = |at: &usize| {
+            merged.get(*at) == old.get(*at)
+                || action == KeyAction::Cascade && merged.get(*at) == new.get(*at)
+        };
+        if !probe.columns.iter().all(agrees) {
+            return 0;
+        }
+        let before = row_memory(merged);
+        for (at, (slot, value)) in merged.iter_mut().zip(new).enumerate() {
+            if probe.columns.contains(&at) {
+                *slot = value;
+            }
+        }
+        row_memory(merged).saturating_sub(before)
+    }
+
+    /// Checks and writes the updates, as the table's owner.
+    async fn write(&mut self, ctx: &mut ExecCtx<'_>, child: &TableRules) -> Result<()> {
+        let mut updates: Vec<_> = std::mem::take(self).rows.into_values().collect();
+        if updates.is_empty() {
+            return Ok(());
+        }
+        let before = ctx.run_as(child.table.acl.owner());
+        let written = async {
+            for (_, new) in &mut updates {
+                ctx.yield_budget.spend().await?;
+                let bytes = row_memory(new);
+                complete_row(ctx, child, new)?;
+                ctx.reserve_memory(row_memory(new).saturating_sub(bytes))?;
+            }
+            update_rows(ctx, child, updates, true).await.map(drop)
+        };
+        let written = Box::pin(written).await;
+        ctx.replaced_env = before;
+        written
+    }
 }
 
-/// Keeps the queued actions of other keys between the same two tables from the rows whose shared
-/// columns `done` changes. They would take a new value for the old key of another row.
-fn mark_followed(ctx: &mut ExecCtx<'_>, done: &Reference, updates: &[(Row, Row)]) {
-    let tables = |it: &Reference| (it.key.parent.scan.table.id, it.key.child.scan.table.id);
-    let table = &done.key.child.scan.table;
-    // These updates change the referenced table again, so its actions must see all rows.
-    if table.id == done.key.parent.scan.table.id {
-        return;
+/// Returns a referencing row after an action. `new_key` is that of the referenced row.
+async fn updated_row(
+    ctx: &mut ExecCtx<'_>,
+    reference: &Reference,
+    action: KeyAction,
+    old: &[Datum],
+    new_key: &[Datum],
+) -> Result<Row> {
+    let mut new = old.to_vec();
+    for (nth, at) in reference.key.child.columns.iter().enumerate() {
+        let value = match (action, reference.defaults.get(nth)) {
+            (KeyAction::Cascade, _) => copied_value(ctx, reference, nth, new_key)?,
+            (KeyAction::SetDefault, Some(Some(default))) => {
+                default_value(ctx, default, build).await?
+            }
+            _ => Datum::Null,
+        };
+        *new.get_mut(*at).ok_or_else(unplanned_error)? = value;
     }
-    let queued = ctx.foreign_keys.actions.values_mut();
-    for other in queued.filter(|it| tables(&it.reference) == tables(done)) {
-        let probe = &other.reference.key.child;
-        let followed = updates.iter().filter(|(old, new)| {
-            other.followed.remove(&encode_row_key(table, old))
-                || probe.value(old) != probe.value(new)
-        });
-        let keys = Vec::from_iter(followed.map(|(_, new)| encode_row_key(table, new)));
-        other.followed.extend(keys);
-    }
+    Ok(new)
 }
 
 /// Converts the `nth` value of a referenced key to the type of its referencing column.

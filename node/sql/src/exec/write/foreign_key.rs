@@ -18,7 +18,6 @@ use super::entries::RowChange;
 use crate::catalog::elements::KeyAction;
 use crate::encoding::format_values;
 use crate::exec::ExecCtx;
-use crate::exec::context::row_memory;
 use crate::exec::pending_keys::{DeferredChecks, KeyChecks, KeyEvent};
 use crate::exec::scan::ScanOp;
 use crate::expr::SlotValue;
@@ -124,7 +123,7 @@ pub(super) async fn retain_orphans(
 
 impl KeyChecks {
     /// Drops the values that pass the cheaper half of the check, which usually all do.
-    async fn retain_suspects(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    pub(super) async fn retain_suspects(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         match self.event {
             KeyEvent::Referenced => retain_orphans(ctx, &self.key, &mut self.values).await,
             _ => retain_by_presence(ctx, &self.key.child, None, &mut self.values, true).await,
@@ -132,7 +131,7 @@ impl KeyChecks {
     }
 
     /// Completes the check after [`Self::retain_suspects`].
-    async fn check_suspects(mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    pub(super) async fn check_suspects(mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         match self.event {
             KeyEvent::Restricted => {}
             KeyEvent::Removed => retain_orphans(ctx, &self.key, &mut self.values).await?,
@@ -241,21 +240,19 @@ pub(super) async fn queue_key_work(
 
 /// Runs the queued checks before the statement has ended, and keeps the failures for its end.
 pub(super) async fn check_early(ctx: &mut ExecCtx<'_>) -> Result<()> {
-    let bytes =
-        |checks: &KeyChecks| checks.values.iter().map(|value| row_memory(value)).sum::<usize>();
     let is_indexed =
         |it: &KeyChecks| it.event == KeyEvent::Referenced || it.key.child.lookup.is_some();
     // A check without an index reads a whole table, so it waits for as many values as fit in
     // memory.
-    let is_large = ctx.foreign_keys.bytes > ctx.limits.memory_bytes / 4;
+    let is_large = ctx.foreign_keys.is_large(ctx.limits);
     let (due, waiting): (BTreeMap<_, _>, _) = std::mem::take(&mut ctx.foreign_keys.checks)
         .into_iter()
         .partition(|(_, it)| is_large || is_indexed(it));
     ctx.foreign_keys.checks = waiting;
     for (_, mut checks) in due {
-        let before = bytes(&checks);
+        let before = checks.bytes();
         checks.retain_suspects(ctx).await?;
-        ctx.foreign_keys.bytes -= before - bytes(&checks);
+        ctx.foreign_keys.bytes -= before - checks.bytes();
         if !checks.values.is_empty() {
             ctx.foreign_keys.failed.push(checks);
         }
