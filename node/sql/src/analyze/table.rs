@@ -79,8 +79,13 @@ pub(crate) fn new_table(
     let constraints =
         create.columns.iter().flat_map(|def| &def.constraints).chain(&create.constraints);
     // A foreign key may reference a unique constraint that is declared after it.
-    let (keys, others): (Vec<_>, Vec<_>) =
+    let (mut keys, others): (Vec<_>, Vec<_>) =
         constraints.partition(|it| matches!(it, ast::TableConstraint::ForeignKey(_)));
+    // Their actions run in the order in which they are written.
+    keys.sort_by_key(|it| match it {
+        ast::TableConstraint::ForeignKey(key) => key.table.pos().0,
+        _ => 0,
+    });
     let add = |desc: &mut TableDesc, constraint: &ast::TableConstraint| {
         if is_redundant(desc, constraint) {
             return Ok(());

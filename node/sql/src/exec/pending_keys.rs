@@ -140,7 +140,7 @@ impl PendingKeys {
 
     /// Takes the actions, and the RESTRICT checks whose outcome an action could change. They are in
     /// the order in which their referenced tables were `changed`, and then the oldest key first.
-    pub(super) fn take_round(&mut self, rules: &WriteRules, changed: &[u64]) -> Vec<RoundStep> {
+    pub(super) fn take_steps(&mut self, rules: &WriteRules, changed: &[u64]) -> Vec<RoundStep> {
         let is_due = |it: &KeyChecks| {
             it.event == KeyEvent::Restricted
                 && rules.of(it.key.parent.scan.table.id).is_some()

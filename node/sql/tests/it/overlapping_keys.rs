@@ -116,3 +116,35 @@ fn a_replaced_key_protects_its_rows_until_the_change_is_done() {
         assert_eq!(must(&mut writer, "DELETE FROM p; SELECT count(*) FROM c"), ["0"]);
     }
 }
+
+#[test]
+fn an_update_has_its_actions_although_the_row_is_deleted_next() {
+    let setup = "CREATE TABLE o (a INT DEFAULT 2 UNIQUE REFERENCES p ON DELETE SET DEFAULT,
+            b INT REFERENCES p ON DELETE CASCADE);
+        CREATE TABLE c (a INT DEFAULT 3 REFERENCES o (a) ON UPDATE SET DEFAULT ON DELETE CASCADE);
+        INSERT INTO o VALUES (1, 1), (3, 3); INSERT INTO c VALUES (1)";
+    assert_eq!(outcome(setup, "DELETE FROM p WHERE id = 1"), "ok: 3");
+}
+
+#[test]
+fn the_keys_of_a_new_table_act_in_their_written_order() {
+    let setup = "CREATE TABLE c (f INT, FOREIGN KEY (f) REFERENCES p ON DELETE RESTRICT,
+        g INT REFERENCES p ON DELETE CASCADE); INSERT INTO c VALUES (1, 1)";
+    assert_eq!(outcome(setup, "DELETE FROM p"), "23503: 1 1");
+}
+
+#[test]
+fn two_cascades_into_one_table_keep_their_places_in_the_order() {
+    for (via_m, via_o, expected) in
+        [("RESTRICT", "CASCADE", "23503: 2 1"), ("CASCADE", "RESTRICT", "ok: ")]
+    {
+        let setup = format!(
+            "CREATE TABLE o (id INT PRIMARY KEY REFERENCES p ON DELETE CASCADE, b INT);
+             CREATE TABLE m (id INT PRIMARY KEY REFERENCES p ON DELETE CASCADE);
+             ALTER TABLE o ADD FOREIGN KEY (b) REFERENCES p ON DELETE CASCADE;
+             CREATE TABLE c (o INT REFERENCES o ON DELETE {via_o}, m INT REFERENCES m ON DELETE {via_m});
+             INSERT INTO m VALUES (1); INSERT INTO o VALUES (1, 2), (2, 1); INSERT INTO c VALUES (2, 1)"
+        );
+        assert_eq!(outcome(&setup, "DELETE FROM p WHERE id = 1"), expected);
+    }
+}

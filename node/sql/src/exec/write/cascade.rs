@@ -4,7 +4,7 @@
 //! actions. Those run in the next *round*, so the order is breadth-first, as in PostgreSQL.
 //! RESTRICT is checked in its turn among the actions, and all other checks run last.
 //!
-//! A round updates each table once, after all its actions have read that table. One row's new key
+//! A round updates each row once, after all its actions have read the table. One row's new key
 //! may be another's old key, so an action that saw the writes of another could move a row twice.
 
 use std::collections::BTreeMap;
@@ -69,9 +69,11 @@ pub(super) async fn run_actions(
     rules: &WriteRules,
     has_ended: bool,
 ) -> Result<()> {
-    let (memory, mut changed_tables) = (ctx.memory, Vec::new());
-    while !ctx.foreign_keys.actions.is_empty() {
-        let mut steps = ctx.foreign_keys.take_round(rules, &changed_tables).into_iter();
+    let (memory, is_ordered) = (ctx.memory, rules.has_ordered_restrict());
+    let (mut next_round, mut changed_tables) = (Vec::new(), Vec::new());
+    while !next_round.is_empty() || !ctx.foreign_keys.actions.is_empty() {
+        next_round.extend(ctx.foreign_keys.take_steps(rules, &changed_tables));
+        let mut steps = std::mem::take(&mut next_round).into_iter();
         let mut unwritten: BTreeMap<u64, TableUpdates> = BTreeMap::new();
         changed_tables.clear();
         while let Some(step) = steps.next() {
@@ -86,6 +88,10 @@ pub(super) async fn run_actions(
             }
             if steps.as_slice().iter().all(|later| later.child_table() != table) {
                 updates.write(ctx, child).await?;
+            }
+            // Otherwise a key gets one step for all changes of its table, which saves scans.
+            if is_ordered {
+                next_round.extend(ctx.foreign_keys.take_steps(rules, &[]));
             }
             ctx.foreign_keys.bytes -= bytes;
             ctx.memory = memory + unwritten.values().map(|it| it.bytes).sum::<usize>();
@@ -157,7 +163,7 @@ impl TableUpdates {
             let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
             while let Some(mut rows) = scan.next(ctx).await? {
                 if !self.rows.is_empty() {
-                    rows.retain(|row| self.release_for_delete(probe, row));
+                    rows = self.write_before_delete(ctx, (child, probe), rows).await?;
                 }
                 has_found |= !rows.is_empty();
                 delete_rows(ctx, child, &rows).await?;
@@ -166,15 +172,24 @@ impl TableUpdates {
         Ok(has_found)
     }
 
-    /// Drops the update of a row that is to be deleted. Returns false instead if that update ends
-    /// its reference to the deleted row.
-    fn release_for_delete(&mut self, probe: &KeyProbe, row: &[Datum]) -> bool {
-        let key = encode_row_key(&probe.scan.table, row);
-        if self.rows.get(&key).is_some_and(|(old, new)| probe.value(old) != probe.value(new)) {
-            return false;
+    /// Writes the earlier updates of rows that are about to be deleted, since those can have
+    /// actions too. Returns the rows with their new values, if they still reference a deleted row.
+    async fn write_before_delete(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        (child, probe): (&TableRules, &KeyProbe),
+        found: Vec<Row>,
+    ) -> Result<Vec<Row>> {
+        let (mut rows, mut updates) = (Vec::new(), Vec::new());
+        for row in found {
+            match self.rows.entry(encode_row_key(&child.table, &row)) {
+                Entry::Vacant(_) => rows.push(row),
+                Entry::Occupied(it) if probe.value(&it.get().1) != probe.value(&row) => {}
+                Entry::Occupied(it) => updates.push(it.remove()),
+            }
         }
-        self.rows.remove(&key);
-        true
+        write_updates(ctx, child, updates, Some(&mut rows)).await?;
+        Ok(rows)
     }
 
     /// Sets the referencing columns, without writing the rows.
@@ -240,26 +255,37 @@ impl TableUpdates {
         row_memory(merged).saturating_sub(before)
     }
 
-    /// Checks and writes the updates, as the table's owner.
     async fn write(&mut self, ctx: &mut ExecCtx<'_>, child: &TableRules) -> Result<()> {
-        let mut updates: Vec<_> = std::mem::take(self).rows.into_values().collect();
-        if updates.is_empty() {
-            return Ok(());
-        }
-        let before = ctx.run_as(child.table.acl.owner());
-        let written = async {
-            for (_, new) in &mut updates {
-                ctx.yield_budget.spend().await?;
-                let bytes = row_memory(new);
-                complete_row(ctx, child, new)?;
-                ctx.reserve_memory(row_memory(new).saturating_sub(bytes))?;
-            }
-            update_rows(ctx, child, updates, true).await.map(drop)
-        };
-        let written = Box::pin(written).await;
-        ctx.replaced_env = before;
-        written
+        write_updates(ctx, child, std::mem::take(self).rows.into_values().collect(), None).await
     }
+}
+
+/// Checks and writes updates as their table's owner, and adds the new rows to `copies`.
+async fn write_updates(
+    ctx: &mut ExecCtx<'_>,
+    child: &TableRules,
+    mut updates: Vec<(Row, Row)>,
+    mut copies: Option<&mut Vec<Row>>,
+) -> Result<()> {
+    if updates.is_empty() {
+        return Ok(());
+    }
+    let before = ctx.run_as(child.table.acl.owner());
+    let written = async {
+        for (_, new) in &mut updates {
+            ctx.yield_budget.spend().await?;
+            let bytes = row_memory(new);
+            complete_row(ctx, child, new)?;
+            ctx.reserve_memory(row_memory(new).saturating_sub(bytes))?;
+            if let Some(copies) = &mut copies {
+                copies.push(new.clone());
+            }
+        }
+        update_rows(ctx, child, updates, true).await.map(drop)
+    };
+    let written = Box::pin(written).await;
+    ctx.replaced_env = before;
+    written
 }
 
 /// Returns a referencing row after an action. `new_key` is that of the referenced row.
