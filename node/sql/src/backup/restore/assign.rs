@@ -77,6 +77,7 @@ pub(super) fn assign(
         };
         assigner.add(object, existing);
     }
+    assigner.keep_order_of_keys();
     if spec.options.grants {
         assigner.adopt_grantees()?;
     } else if !keeps_grants {
@@ -260,6 +261,19 @@ impl<'a> Assigner<'a> {
         );
         Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message)
             .with_hint("Restore into another database with the option into_db."))
+    }
+
+    /// Gives the foreign keys their new OIDs in the order of the old ones, which is that of their
+    /// actions.
+    fn keep_order_of_keys(&mut self) {
+        let keys = self.written.iter().flat_map(|object| match object {
+            Descriptor::Table(table) => table.elements.foreign_keys.as_slice(),
+            _ => &[],
+        });
+        let old: BTreeSet<u64> = keys.map(|key| key.oid.into()).collect();
+        let new: BTreeSet<u64> =
+            old.iter().filter_map(|it| self.ids.objects.get(it).copied()).collect();
+        self.ids.objects.extend(old.into_iter().zip(new));
     }
 
     /// Maps an object to `existing`, or to a new id.

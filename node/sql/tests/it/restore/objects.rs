@@ -374,3 +374,14 @@ fn a_lost_end_does_not_make_another_chain_the_latest() {
     let restore = "RESTORE DATABASE d FROM LATEST IN 'memory://two' WITH new_db_name = 'e'";
     assert!(error_of(&cluster, restore).message.contains("has lost its newest backup"));
 }
+
+#[test]
+fn the_foreign_keys_of_different_tables_keep_their_order() {
+    let script = "CREATE TABLE p (id INT PRIMARY KEY); CREATE TABLE b (f INT); \
+        CREATE TABLE a (f INT REFERENCES p); ALTER TABLE b ADD FOREIGN KEY (f) REFERENCES p";
+    let [source, target] = [script, "SELECT 1"].map(|it| cluster_with(crdb_testkit::seed(), it));
+    let id = start(&target, spec(&backed_up(&source), RestoreTargets::Cluster)).unwrap();
+    assert_eq!(finish(&target, id).status, "succeeded");
+    let keys = "SELECT conname FROM pg_constraint WHERE contype = 'f' ORDER BY oid";
+    assert_eq!(sql(&target, keys), ["a_f_fkey", "b_f_fkey"]);
+}
