@@ -266,17 +266,17 @@ impl Acl {
         Held { grantable: if is_own(self.owner()) { kind.all() } else { held.grantable }, ..held }
     }
 
-    /// Applies a GRANT or REVOKE by `grantor`, who must have the grant option for `mask`. Fails if
+    /// Applies a GRANT or REVOKE for these grantors and this grantee. Fails if
     /// a REVOKE without CASCADE would leave privileges whose grantor has lost that option.
     pub(crate) fn apply(
         &mut self,
         kind: ObjectKind,
-        (grantor, grantee): (RoleId, RoleId),
+        roles: (&[RoleId], RoleId),
         action: GrantAction,
         mask: Mask,
     ) -> Result<()> {
         let mut entries = self.entries(kind).into_owned();
-        change_entry(&mut entries, (grantor, grantee), action, mask);
+        change_entries(&mut entries, roles, action, mask);
         let cascades = matches!(action, GrantAction::Revoke { cascade: true, .. });
         if remove_unsupported(&mut entries, self.owner()) && !cascades {
             return Err(dependent_privileges_error());
@@ -284,7 +284,7 @@ impl Acl {
         self.replace_entries(kind, entries);
         // A revocation on a table includes its columns.
         for column in self.columns.iter_mut().filter(|_| !action.is_grant()) {
-            change_entry(&mut column.entries, (grantor, grantee), action, mask);
+            change_entries(&mut column.entries, roles, action, mask);
         }
         self.check_column_grantors(action)
     }
@@ -346,17 +346,22 @@ pub(super) fn dependent_privileges_error() -> SqlError {
         .with_hint("Use CASCADE to revoke them too.")
 }
 
-/// Applies a GRANT or REVOKE to the entry of a grantor and a grantee, which may end up empty.
-pub(super) fn change_entry(
+/// Applies a GRANT or REVOKE to the entries of grantors for a grantee, which may end up empty.
+pub(super) fn change_entries(
     entries: &mut Vec<AclEntry>,
-    (grantor, grantee): (RoleId, RoleId),
+    (grantors, grantee): (&[RoleId], RoleId),
     action: GrantAction,
     mask: Mask,
 ) {
-    match entries.iter_mut().find(|it| (it.grantor, it.grantee) == (grantor, grantee)) {
-        Some(entry) => entry.held = entry.held.after(action, mask),
-        None => {
-            entries.push(AclEntry { grantee, grantor, held: Held::default().after(action, mask) })
+    for &grantor in grantors {
+        match entries.iter_mut().find(|it| (it.grantor, it.grantee) == (grantor, grantee)) {
+            Some(entry) => entry.held = entry.held.after(action, mask),
+            None if action.is_grant() => entries.push(AclEntry {
+                grantee,
+                grantor,
+                held: Held::default().after(action, mask),
+            }),
+            None => {}
         }
     }
 }
@@ -454,14 +459,20 @@ mod tests {
     #[test]
     fn a_cycle_of_grant_options_does_not_outlive_its_source() {
         let (kind, mut acl) = (ObjectKind::Table, Acl::default());
-        for pair in [(ROOT_ROLE, 200), (200, 201), (201, 200)] {
-            acl.apply(kind, pair, GrantAction::Grant { with_option: true }, SELECT).unwrap();
+        for (grantor, grantee) in [(ROOT_ROLE, 200), (200, 201), (201, 200)] {
+            acl.apply(
+                kind,
+                (&[grantor], grantee),
+                GrantAction::Grant { with_option: true },
+                SELECT,
+            )
+            .unwrap();
         }
         let revoke = |cascade| GrantAction::Revoke { only_option: false, cascade };
-        let error = acl.apply(kind, (ROOT_ROLE, 200), revoke(false), SELECT).unwrap_err();
+        let error = acl.apply(kind, (&[ROOT_ROLE], 200), revoke(false), SELECT).unwrap_err();
         assert_eq!(error.code, SqlState::DEPENDENT_OBJECTS);
         assert_eq!(acl.held(kind, |role| role == 201), Held::with_option(SELECT));
-        acl.apply(kind, (ROOT_ROLE, 200), revoke(true), SELECT).unwrap();
+        acl.apply(kind, (&[ROOT_ROLE], 200), revoke(true), SELECT).unwrap();
         assert_eq!(acl.held(kind, |role| role != ROOT_ROLE), Held::default());
     }
 }

@@ -5,7 +5,7 @@ use crdb_value::Result;
 use prost::Message;
 
 use super::acl::{
-    Acl, AclEntry, Held, INSERT, Mask, ObjectKind, REFERENCES, SELECT, UPDATE, change_entry,
+    Acl, AclEntry, Held, INSERT, Mask, ObjectKind, REFERENCES, SELECT, UPDATE, change_entries,
     dependent_privileges_error, remove_unsupported,
 };
 use super::role::RoleId;
@@ -46,12 +46,12 @@ impl Acl {
     pub(crate) fn apply_to_column(
         &mut self,
         column: u32,
-        roles: (RoleId, RoleId),
+        roles: (&[RoleId], RoleId),
         action: GrantAction,
         mask: Mask,
     ) -> Result<()> {
         let mut entries = self.column_entries(column).to_vec();
-        change_entry(&mut entries, roles, action, mask);
+        change_entries(&mut entries, roles, action, mask);
         self.columns.retain(|it| it.column != column);
         self.columns.push(ColumnAcl { column, entries });
         self.columns.sort_by_key(|it| it.column);

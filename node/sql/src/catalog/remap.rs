@@ -470,7 +470,7 @@ mod tests {
         table.state = DescState::Public;
         table.acl = Acl::owned_by(id(8));
         let grant = crdb_sqlfront::ast::GrantAction::Grant { with_option: false };
-        table.acl.apply(ObjectKind::Table, (id(8), id(9)), grant, SELECT).unwrap();
+        table.acl.apply(ObjectKind::Table, (&[id(8)], id(9)), grant, SELECT).unwrap();
         let comment =
             |part: TablePart, id| TableComment { part: part.into(), id, text: "x".into() };
         let key = vec![IndexKeyPart { type_oid: base + 4, ..IndexKeyPart::default() }];

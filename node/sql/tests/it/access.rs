@@ -365,3 +365,22 @@ fn reassign_owned_leaves_the_schemas_of_other_owners_databases() {
     let owner = "SELECT pg_get_userbyid(nspowner) FROM pg_namespace WHERE nspname = 'public'";
     assert_eq!(must(&mut root, owner), ["alice"]);
 }
+
+#[test]
+fn a_revocation_finds_the_grant_of_its_author_under_any_role() {
+    for (privileges, holder, change) in [
+        ("INSERT, SELECT (k)", "alice", "SELECT 1"),
+        ("SELECT", "alice", "ALTER TABLE t OWNER TO readers"),
+        ("SELECT", "alice", "GRANT admin TO alice"),
+        ("SELECT", "readers", "GRANT ALL ON t TO alice WITH GRANT OPTION"),
+    ] {
+        let (cluster, mut root) = cluster();
+        let [mut alice, mut bob] = ["alice", "bob"].map(|user| cluster.login(1, user, ""));
+        must(&mut root, &format!("GRANT {privileges} ON t TO {holder} WITH GRANT OPTION"));
+        must(&mut alice, &format!("GRANT {privileges} ON t TO bob"));
+        must(&mut root, change);
+        assert_eq!(must(&mut bob, "TABLE t"), ["1"]);
+        must(&mut alice, "REVOKE ALL ON t FROM bob");
+        assert_eq!(code(&mut bob, "TABLE t"), "42501", "{privileges}, {change}");
+    }
+}

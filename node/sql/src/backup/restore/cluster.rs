@@ -145,7 +145,7 @@ fn add_grants(acl: &mut Acl, other: &Acl, kind: ObjectKind) -> Result<()> {
         for (with_option, mask) in [(false, entry.held.privileges), (true, entry.held.grantable)] {
             acl.apply(
                 kind,
-                (acl.owner(), entry.grantee),
+                (&[acl.owner()], entry.grantee),
                 GrantAction::Grant { with_option },
                 mask,
             )?;

@@ -40,6 +40,21 @@ impl AccessEdits<'_> {
         Ok(best.max_by_key(|(role, mask)| (mask.count_ones(), *role == own)).unwrap_or((own, 0)))
     }
 
+    /// Returns the grantors and the privileges of a change, given the `chosen` ones. A REVOKE acts
+    /// for all of the author's roles: the choice depends on the column and changes with time, so
+    /// it could miss the author's own grant.
+    fn acting_for(
+        &self,
+        action: GrantAction,
+        (chosen, grantable): (RoleId, Mask),
+        requested: Mask,
+    ) -> (Vec<RoleId>, Mask) {
+        match action.is_grant() {
+            true => (vec![chosen], grantable),
+            false => (self.rights.inherited().chain([chosen]).collect(), requested),
+        }
+    }
+
     /// Applies a GRANT or REVOKE on one object. As in PostgreSQL, privileges for which the author
     /// has no grant option cause only a warning.
     pub(super) fn change_privileges(
@@ -72,10 +87,11 @@ impl AccessEdits<'_> {
         if mask == 0 || mask != requested && !privileges.is_empty() {
             self.warn_of_missing_option(action, mask, &format!("\"{}\"", info.name));
         }
+        let (grantors, mask) = self.acting_for(action, (grantor, mask), requested);
         let (acl, kind) = self.acl(object)?;
         grantees.iter().try_for_each(|grantee| {
             check_grantee(action, *grantee)?;
-            acl.apply(kind, (grantor, *grantee), action, mask)
+            acl.apply(kind, (&grantors, *grantee), action, mask)
         })
     }
 
@@ -125,10 +141,11 @@ impl AccessEdits<'_> {
             if mask == 0 {
                 self.warn_of_missing_option(action, mask, &shown);
             }
+            let (grantors, mask) = self.acting_for(action, (grantor, mask), requested);
             let (acl, _) = self.acl(object)?;
             for grantee in grantees {
                 check_grantee(action, *grantee)?;
-                acl.apply_to_column(column, (grantor, *grantee), action, mask)?;
+                acl.apply_to_column(column, (&grantors, *grantee), action, mask)?;
             }
         }
         Ok(())
