@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crdb_sqlfront::ast::{self, Ident, Pos, Visitor};
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlType};
 
-use super::raw::Raw;
+use super::raw::{Raw, Typed};
 use super::scope::{Scope, ScopeColumn, find_column};
 
 /// The meaning of the nodes of a tree, by the positions that [`Numberer`] gave them.
@@ -23,6 +23,12 @@ pub(super) struct Bindings {
     pub(super) values: HashMap<Pos, (SqlType, Datum)>,
     /// The expansion of each `*` that depends on the columns of a relation.
     pub(super) wildcards: HashMap<Pos, Vec<ast::Expr>>,
+    /// The names of the columns of each reference to a whole row.
+    pub(super) whole_rows: HashMap<Pos, Vec<String>>,
+    /// The names of the fields of each `(record).*`.
+    fields: HashMap<Pos, Vec<String>>,
+    /// The name of the column of each function in FROM that has only one.
+    pub(super) function_columns: HashMap<Pos, String>,
     /// The common columns of each natural join.
     pub(super) natural_joins: HashMap<Pos, Vec<String>>,
     /// The names by which columns were looked up, also in vain.
@@ -59,7 +65,40 @@ pub(super) fn wildcard_pos(item: &ast::SelectItem) -> Option<Pos> {
     }
 }
 
+/// Returns the position that identifies `(record).*` in a select list. Without a column, the
+/// record's fields cannot change.
+pub(super) fn record_pos(record: &ast::Expr) -> Option<Pos> {
+    let mut first = None;
+    record.clone().visit(&mut |e: &mut ast::Expr| {
+        if let ast::Expr::Column(column) = e {
+            first.get_or_insert(column.pos());
+        }
+    });
+    first
+}
+
 impl Bindings {
+    /// Records the fields of `(record).*`, if they may come from a relation.
+    pub(super) fn add_fields(&mut self, pos: Option<Pos>, fields: &[(String, Typed)]) {
+        if let Some(pos) = pos.filter(|_| !self.whole_rows.is_empty()) {
+            self.fields.insert(pos, fields.iter().map(|(name, _)| name.clone()).collect());
+        }
+    }
+
+    /// Returns the expansion of the `(record).*` at `pos`.
+    pub(super) fn expand_record(&self, record: &ast::Expr, pos: Pos) -> Option<Vec<ast::Expr>> {
+        let quoted = |name: &String| Ident { quoted: true, ..Ident::synthetic(name) };
+        if let ast::Expr::Column(row) = record
+            && let Some(names) = self.whole_rows.get(&row.pos())
+        {
+            let parts = |name| row.parts.iter().cloned().chain([quoted(name)]).collect();
+            let column = |name| ast::Expr::Column(ast::ColumnRef { parts: parts(name) });
+            return Some(names.iter().map(column).collect());
+        }
+        let field = |name| ast::Expr::Field { expr: Box::new(record.clone()), field: quoted(name) };
+        Some(self.fields.get(&pos)?.iter().map(field).collect())
+    }
+
     /// Creates the record for a condition on the rows of a table.
     pub(super) fn of_condition(table: u64) -> Self {
         Self { row_columns: Some((table, HashMap::new())), ..Self::default() }
@@ -183,6 +222,7 @@ impl Visitor for Numberer {
         match e {
             ast::Expr::Literal(_, pos) => *pos = self.next(),
             ast::Expr::Cast { ty, .. } => ty.pos = self.next(),
+            ast::Expr::Field { field, .. } => field.pos = self.next(),
             ast::Expr::Column(column) => {
                 let pos = self.next();
                 column.parts.iter_mut().for_each(|part| part.pos = pos);
@@ -194,6 +234,7 @@ impl Visitor for Numberer {
     fn table(&mut self, item: &mut ast::TableExpr) {
         match item {
             ast::TableExpr::Table(table) => self.name(&mut table.name),
+            ast::TableExpr::Function(function) => self.name(&mut function.call.name),
             ast::TableExpr::Join(join) => join.pos = self.next(),
             _ => {}
         }

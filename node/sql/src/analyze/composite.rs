@@ -12,6 +12,7 @@ use super::Analyzer;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Scope, qualifier_matches};
 use super::types::common_type;
+use crate::catalog::is_unused_alias;
 use crate::expr::FuncRef;
 use crate::func::{Builtin, array_at, int_at, str_at};
 
@@ -102,8 +103,12 @@ impl Analyzer<'_> {
         let mut values = Vec::new();
         for item in items {
             let value = self.expr(scope, item, clause)?;
-            if matches!(item, ast::Expr::Field { field, .. } if field.value == ALL_FIELDS) {
-                values.extend(self.fields(value)?.into_iter().map(|(_, field)| field));
+            if let ast::Expr::Field { field, .. } = item
+                && field.value == ALL_FIELDS
+            {
+                let fields = self.fields(value)?;
+                self.bind(|it| it.add_fields(Some(field.pos), &fields));
+                values.extend(fields.into_iter().map(|(_, field)| field));
             } else {
                 values.push(value);
             }
@@ -194,6 +199,11 @@ impl Analyzer<'_> {
             it.columns.iter().filter(|it| qualifier_matches(it, table)).cloned().collect::<Vec<_>>()
         });
         let Some(columns) = columns.find(|columns| !columns.is_empty()) else { return Ok(None) };
+        self.bind(|it| {
+            let shown = columns.iter().filter(|it| !it.hidden || it.merged);
+            let names = shown.map(|it| it.name.clone()).collect();
+            it.whole_rows.extend(table.first().map(|first| (first.pos, names)));
+        });
         let (mut members, mut absent) = (Vec::new(), Vec::new());
         for column in &columns {
             let parts = [table, &[ast::Ident::synthetic(&column.name)]].concat();
@@ -205,9 +215,7 @@ impl Analyzer<'_> {
                 .extend(column.optional.then(|| Raw::IsNull(Box::new(value.expr.clone()), false)));
             if !column.hidden || column.merged {
                 let stored = column.origin.as_ref().and_then(|(table, at)| table.columns.get(*at));
-                let is_view = !self.views.open.is_empty();
-                let unused =
-                    stored.filter(|it| is_view && column.name.starts_with(&it.unused_prefix()));
+                let unused = stored.filter(|_| is_unused_alias(&column.name));
                 members.push((unused.map_or(&column.name, |it| &it.name).clone(), value));
             }
         }

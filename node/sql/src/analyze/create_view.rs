@@ -11,11 +11,11 @@ use crdb_sqlfront::ast::{self, Ident, ObjectName, Visitor};
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::bindings::{Bindings, Numberer, wildcard_pos};
+use super::bindings::{Bindings, Numberer, record_pos, wildcard_pos};
 use super::scope::{Clause, Place, Scope, table_scope};
 use super::select::output_name;
 use crate::catalog::acl::USAGE;
-use crate::catalog::view::{BoundColumn, Reference, ReferenceKind};
+use crate::catalog::view::{BoundColumn, Reference, ReferenceKind, whole_row_reference};
 use crate::catalog::{CatalogData, ColumnDesc, Need, Object, RunAs, TableDesc, ViewDesc};
 use crate::context::SessionInfo;
 use crate::plan::Column;
@@ -205,22 +205,22 @@ impl Visitor for Refusals {
     }
 }
 
-/// Writes out the name of each output column that is named after an enum or a column of a policy's
-/// row, because those can be renamed.
+/// Writes out the name of each output column that is named after an enum or, in a policy, after a
+/// column of its table or a whole row, because those can be renamed.
 struct ImplicitAliases<'a>(&'a Bindings);
 
 impl Visitor for ImplicitAliases<'_> {
     fn select(&mut self, select: &mut ast::Select) {
-        let Bindings { types, row_columns, .. } = self.0;
+        let Bindings { types, row_columns, whole_rows, .. } = self.0;
         for item in &mut select.items {
             let ast::SelectItem::Expr { expr, alias: alias @ None } = item else { continue };
             let name = output_name(expr);
             expr.visit(&mut |part: &mut ast::Expr| {
                 let is_bound = match &*part {
                     ast::Expr::Cast { ty, .. } => types.contains_key(&ty.pos),
-                    ast::Expr::Column(it) => {
-                        row_columns.as_ref().is_some_and(|(_, ids)| ids.contains_key(&it.pos()))
-                    }
+                    ast::Expr::Column(it) => row_columns.as_ref().is_some_and(|(_, ids)| {
+                        ids.contains_key(&it.pos()) || whole_rows.contains_key(&it.pos())
+                    }),
                     _ => false,
                 };
                 if is_bound && output_name(part) == name {
@@ -290,6 +290,10 @@ impl<'a> Binder<'a> {
             let columns = vec![BoundColumn { id, name: String::new(), is_read: true }];
             let reference = Reference { columns, ..Reference::default() };
             column.parts = self.refer(ReferenceKind::Column, table, reference).parts;
+        } else if let (Some(_), [alias]) = (row, column.parts.as_slice())
+            && self.bindings.whole_rows.contains_key(&alias.pos)
+        {
+            *column = whole_row_reference(alias.clone());
         } else if column.parts.len() > 2 {
             column.parts.drain(..column.parts.len() - 2);
             self.has_schema_qualifiers = true;
@@ -403,6 +407,17 @@ impl Visitor for Binder<'_> {
             }
             ast::Expr::Cast { ty, .. } => self.type_name(ty),
             ast::Expr::Column(column) => self.column(column),
+            ast::Expr::Row(items, _) => {
+                for item in std::mem::take(items) {
+                    let fields = match &item {
+                        ast::Expr::Field { expr, field } if field.value == ast::ALL_FIELDS => {
+                            self.bindings.expand_record(expr, field.pos)
+                        }
+                        _ => None,
+                    };
+                    items.extend(fields.unwrap_or_else(|| vec![item]));
+                }
+            }
             _ => {}
         }
     }
@@ -414,6 +429,15 @@ impl Visitor for Binder<'_> {
     fn table(&mut self, item: &mut ast::TableExpr) {
         match item {
             ast::TableExpr::Table(table) => self.relation(table),
+            // The text of a policy may rename the alias, which must not rename the column.
+            ast::TableExpr::Function(function) if self.bindings.row_columns.is_some() => {
+                let column = self.bindings.function_columns.get(&function.call.name.pos());
+                if let Some(alias) = function.alias.as_mut().filter(|it| it.columns.is_empty()) {
+                    alias
+                        .columns
+                        .extend(column.map(|it| Ident { quoted: true, ..Ident::synthetic(it) }));
+                }
+            }
             // PostgreSQL requires an alias.
             ast::TableExpr::Subquery { alias: alias @ None, .. } => {
                 self.subqueries += 1;
@@ -436,11 +460,14 @@ impl Visitor for Binder<'_> {
 
     fn select(&mut self, select: &mut ast::Select) {
         for item in std::mem::take(&mut select.items) {
-            match wildcard_pos(&item).and_then(|pos| self.bindings.wildcards.get(&pos)) {
+            let columns = wildcard_pos(&item).and_then(|pos| self.bindings.wildcards.get(&pos));
+            let columns = columns.cloned().or_else(|| match &item {
+                ast::SelectItem::ExprWildcard(e) => self.bindings.expand_record(e, record_pos(e)?),
+                _ => None,
+            });
+            match columns {
                 Some(columns) => select.items.extend(
-                    columns
-                        .iter()
-                        .map(|it| ast::SelectItem::Expr { expr: it.clone(), alias: None }),
+                    columns.into_iter().map(|expr| ast::SelectItem::Expr { expr, alias: None }),
                 ),
                 None => select.items.push(item),
             }

@@ -218,6 +218,7 @@ impl Analyzer<'_> {
         let single = call.ty() != SqlType::Record;
         // A single column takes the table's name, unless the function names it.
         let column = if name.contains("_array_elements") { "value" } else { &table };
+        self.bind(|it| it.function_columns.extend(single.then(|| (pos, column.to_owned()))));
         let mut exprs = Vec::new();
         for (name, value) in
             if single { vec![(column.to_owned(), call)] } else { self.fields(call)? }

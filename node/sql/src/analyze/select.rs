@@ -4,7 +4,7 @@ use crdb_sqlfront::ast;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
-use super::bindings::wildcard_pos;
+use super::bindings::{record_pos, wildcard_pos};
 use super::call::function_name;
 use super::effects::{can_sort_first, defer_guarded_subqueries, has_effects, scan_below_calls};
 use super::grouping_sets::GroupBy;
@@ -188,7 +188,9 @@ impl Analyzer<'_> {
                 }
                 ast::SelectItem::ExprWildcard(e) => {
                     let record = self.expr(scope, e, SELECT)?;
-                    for (name, field) in self.fields(record)? {
+                    let fields = self.fields(record)?;
+                    self.bind(|it| it.add_fields(record_pos(e), &fields));
+                    for (name, field) in fields {
                         items.push(make_item(scope, field, name));
                     }
                 }

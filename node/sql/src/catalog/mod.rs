@@ -124,7 +124,7 @@ pub(crate) use stored::{decode as decode_stored, encode as encode_stored};
 pub(crate) use version::ChangedKeys;
 pub use version::VersionRecord;
 pub use view::ViewDesc;
-pub(crate) use view_query::POLICY_ROW;
+pub(crate) use view_query::{POLICY_ROW, is_unused_alias};
 pub use zone_object::ZoneName;
 pub(crate) use zone_object::{ZoneObject, zone_error};
 

@@ -5,7 +5,7 @@
 //! [`Reference`] to an id. Renames therefore change no view.
 
 use crdb_settings::Dialect;
-use crdb_sqlfront::ast::{Ident, ObjectName, ViewOptions};
+use crdb_sqlfront::ast::{ColumnRef, Ident, ObjectName, ViewOptions};
 use prost::{Enumeration, Message};
 
 /// The schema in the name that stands for a reference. Users cannot create it.
@@ -83,6 +83,16 @@ pub(crate) struct BoundColumn {
     /// Whether the view reads the column, and so depends on it.
     #[prost(bool, tag = "3")]
     pub(crate) is_read: bool,
+}
+
+/// Returns the stored form of a policy's reference to the whole row of `alias`.
+pub(crate) fn whole_row_reference(alias: Ident) -> ColumnRef {
+    ColumnRef { parts: vec![Ident::synthetic(REFERENCE_SCHEMA), Ident::synthetic("whole"), alias] }
+}
+
+/// Returns the alias in a [`whole_row_reference`]. No other stored name has three parts.
+pub(super) fn whole_row_alias(column: &ColumnRef) -> Option<&Ident> {
+    column.parts.get(2)
 }
 
 impl ViewDesc {

@@ -10,11 +10,14 @@ use crdb_sqlfront::ast::{self, Ident, ObjectName, Visitor};
 use crdb_value::names::quote_ident;
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 
-use super::view::{Reference, ReferenceKind, ViewDesc};
+use super::view::{Reference, ReferenceKind, ViewDesc, whole_row_alias};
 use super::{CatalogData, ColumnDesc, DescState, IndexDesc, TableDesc, TableName};
 
 /// The name of the row in the condition of a policy, while that is analyzed.
 pub(crate) const POLICY_ROW: &str = "pg_policy_row";
+
+/// The start of the alias that keeps a new column from capturing a name of a view.
+const UNUSED: &str = "unused_";
 
 /// Replaces the references in a view's query.
 struct Resolver<'a> {
@@ -67,8 +70,8 @@ impl Resolver<'_> {
             let name = match reference.columns.iter().find(|it| it.id == column.id) {
                 Some(bound) => bound.name.clone(),
                 None if is_wanted(&column.name) => {
-                    let mut free =
-                        (1..).map(|number| format!("{}{number}", column.unused_prefix()));
+                    // The id keeps the name short and distinct from the other aliases.
+                    let mut free = (1..).map(|number| format!("{UNUSED}{}_{number}", column.id));
                     let is_free = |it: &String| !is_wanted(it) && table.column_index(it).is_none();
                     free.find(is_free).unwrap_or_default()
                 }
@@ -154,7 +157,7 @@ impl Visitor for Abbreviator {
     }
 }
 
-/// Renames the items of FROM that have a name, and the qualifiers that refer to them.
+/// Renames the items of FROM that have a name, and the references to their columns and whole rows.
 struct AliasRenamer<'a> {
     from: &'a str,
     to: &'a str,
@@ -163,7 +166,7 @@ struct AliasRenamer<'a> {
 impl Visitor for AliasRenamer<'_> {
     fn expr(&mut self, e: &mut ast::Expr) {
         if let ast::Expr::Column(column) = e
-            && let [qualifier, _] = column.parts.as_mut_slice()
+            && let [qualifier, _] | [_, _, qualifier] = column.parts.as_mut_slice()
             && qualifier.value == self.from
         {
             *qualifier = quoted(self.to);
@@ -242,11 +245,18 @@ fn name_outputs(query: &mut ast::Query, table: &TableDesc, view: &ViewDesc) -> b
     true
 }
 
-impl ColumnDesc {
-    /// Returns the start of the alias that keeps the column from capturing a name of a view. The id
-    /// keeps it short and distinct from the other aliases.
-    pub(crate) fn unused_prefix(&self) -> String {
-        format!("unused_{}_", self.id)
+/// Whether a name has the form of an [`UNUSED`] alias. After a dump its id may be another column's.
+pub(crate) fn is_unused_alias(name: &str) -> bool {
+    let numbers = name.strip_prefix(UNUSED).and_then(|it| it.split_once('_'));
+    numbers.is_some_and(|(id, number)| id.parse::<u32>().is_ok() && number.parse::<u32>().is_ok())
+}
+
+/// Turns the stored form of a policy's reference to a whole row into SQL.
+fn unmark_whole_row(e: &mut ast::Expr) {
+    if let ast::Expr::Column(column) = e
+        && let Some(alias) = whole_row_alias(column)
+    {
+        column.parts = vec![alias.clone()];
     }
 }
 
@@ -307,7 +317,9 @@ impl CatalogData {
     /// Returns the condition of a policy, over the row [`POLICY_ROW`].
     pub(crate) fn policy_expr(&self, table: &TableDesc, stored: &ViewDesc) -> Result<ast::Expr> {
         let database = self.database_by_id(table.database).map(|it| it.name.as_str());
-        selected(self.stored_query(stored, database, Some((table, Some(POLICY_ROW))))?)
+        let mut query = self.stored_query(stored, database, Some((table, Some(POLICY_ROW))))?;
+        query.visit(&mut unmark_whole_row);
+        selected(query)
     }
 
     /// Formats the condition of a policy for a session of a dialect.
@@ -320,10 +332,26 @@ impl CatalogData {
         // A subquery could capture a name without a qualifier.
         let qualifier = stored.query.matches("SELECT").nth(1).map(|_| POLICY_ROW);
         let mut query = self.stored_query(stored, None, Some((table, qualifier)))?;
-        // It could also have an alias that is the table's name.
-        let mut free = (1..).map(|number| format!("{}_{number}", table.name));
-        let free = free.find(|it| !stored.query.contains(it.as_str())).unwrap_or_default();
-        query.visit(&mut AliasRenamer { from: &table.name, to: &free });
+        // It could also have an alias that is the table's name, or use a whole row whose alias is
+        // that of a column.
+        let mut taken = BTreeSet::from([table.name.clone()]);
+        query.visit(&mut |e: &mut ast::Expr| {
+            let ast::Expr::Column(column) = e else { return };
+            let alias = whole_row_alias(column).map(|it| it.value.clone());
+            taken.extend(alias.filter(|it| table.column_index(it).is_some()));
+        });
+        let is_free = |it: &String| {
+            let mut read = stored.read_relations().filter_map(|id| self.table_by_id(id));
+            !stored.query.contains(it.as_str())
+                && *it != table.name
+                && table.column_index(it).is_none()
+                && read.all(|other| other.column_index(it).is_none())
+        };
+        for name in &taken {
+            let free = (1..).map(|number| format!("{name}_{number}")).find(is_free);
+            query.visit(&mut AliasRenamer { from: name, to: &free.unwrap_or_default() });
+        }
+        query.visit(&mut unmark_whole_row);
         query.visit(&mut AliasRenamer { from: POLICY_ROW, to: &table.name });
         query.visit(&mut Abbreviator(dialect));
         selected(query).map(|it| format!("({it})"))
