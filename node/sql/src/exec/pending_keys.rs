@@ -36,18 +36,24 @@ pub(super) struct KeyActions {
     pub(super) changes: Vec<(Row, Option<Row>)>,
 }
 
-/// The work of one foreign key in a round of referential actions.
-pub(super) enum RoundStep {
+/// The work of one foreign key for one write of its referenced table.
+pub(super) enum KeyStep {
     Restrict(KeyChecks),
+    /// ON DELETE CASCADE.
     Delete(KeyActions),
-    Update(KeyAction, KeyActions),
+    /// ON DELETE SET NULL or SET DEFAULT.
+    Detach(KeyActions),
+    /// Any action of ON UPDATE.
+    Update(KeyActions),
 }
 
-impl RoundStep {
+impl KeyStep {
     fn key(&self) -> &ForeignKeyPlan {
         match self {
             Self::Restrict(checks) => &checks.key,
-            Self::Delete(actions) | Self::Update(_, actions) => &actions.reference.key,
+            Self::Delete(actions) | Self::Detach(actions) | Self::Update(actions) => {
+                &actions.reference.key
+            }
         }
     }
 
@@ -59,7 +65,7 @@ impl RoundStep {
     pub(super) fn bytes(&self) -> usize {
         match self {
             Self::Restrict(checks) => checks.bytes(),
-            Self::Delete(actions) | Self::Update(_, actions) => {
+            Self::Delete(actions) | Self::Detach(actions) | Self::Update(actions) => {
                 actions.changes.iter().map(change_bytes).sum()
             }
         }
@@ -138,9 +144,9 @@ impl PendingKeys {
         self.bytes > limits.memory_bytes / 4
     }
 
-    /// Takes the actions, and the RESTRICT checks whose outcome an action could change. They are in
-    /// the order in which their referenced tables were `changed`, and then the oldest key first.
-    pub(super) fn take_steps(&mut self, rules: &WriteRules, changed: &[u64]) -> Vec<RoundStep> {
+    /// Takes the actions, and the RESTRICT checks whose outcome an action could change, with the
+    /// oldest key first. The caller must not let those of deletes and of updates mix.
+    pub(super) fn take_group(&mut self, rules: &WriteRules) -> Option<Vec<KeyStep>> {
         let is_due = |it: &KeyChecks| {
             it.event == KeyEvent::Restricted
                 && rules.of(it.key.parent.scan.table.id).is_some()
@@ -150,20 +156,16 @@ impl PendingKeys {
             std::mem::take(&mut self.checks).into_iter().partition(|(_, it)| is_due(it));
         self.checks = later;
         let checks = self.failed.extract_if(.., |it| is_due(it)).chain(due.into_values());
-        let mut steps: Vec<_> = checks.map(RoundStep::Restrict).collect();
+        let mut steps: Vec<_> = checks.map(KeyStep::Restrict).collect();
         for ((_, is_delete), actions) in std::mem::take(&mut self.actions) {
-            let Reference { on_delete, on_update, .. } = *actions.reference;
-            steps.push(match (is_delete, on_delete) {
-                (true, KeyAction::Cascade) => RoundStep::Delete(actions),
-                (true, _) => RoundStep::Update(on_delete, actions),
-                (false, _) => RoundStep::Update(on_update, actions),
+            steps.push(match (is_delete, actions.reference.on_delete) {
+                (true, KeyAction::Cascade) => KeyStep::Delete(actions),
+                (true, _) => KeyStep::Detach(actions),
+                (false, _) => KeyStep::Update(actions),
             });
         }
-        steps.sort_by_cached_key(|step| {
-            let key = step.key();
-            (changed.iter().position(|table| *table == key.parent.scan.table.id), key.desc.oid)
-        });
-        steps
+        steps.sort_by_key(|step| step.key().desc.oid);
+        Some(steps).filter(|it| !it.is_empty())
     }
 }
 

@@ -148,3 +148,15 @@ fn two_cascades_into_one_table_keep_their_places_in_the_order() {
         assert_eq!(outcome(&setup, "DELETE FROM p WHERE id = 1"), expected);
     }
 }
+
+#[test]
+fn a_cascading_delete_sees_the_updates_of_older_keys() {
+    let generated = "CREATE TABLE c (a INT DEFAULT 2 REFERENCES p ON DELETE SET DEFAULT,
+        g INT GENERATED ALWAYS AS (a) STORED REFERENCES p ON DELETE CASCADE); INSERT INTO c VALUES (1)";
+    assert_eq!(outcome(generated, "DELETE FROM p WHERE id = 1"), "ok: 2 2");
+    let grandchild = "CREATE TABLE o (a INT DEFAULT 2 UNIQUE REFERENCES p ON DELETE SET DEFAULT,
+            b INT REFERENCES p ON DELETE CASCADE);
+        CREATE TABLE c (a INT REFERENCES o (a) ON UPDATE CASCADE ON DELETE CASCADE);
+        INSERT INTO o VALUES (1, 1); INSERT INTO c VALUES (1)";
+    assert_eq!(outcome(grandchild, "DELETE FROM p WHERE id = 1"), "ok: ");
+}

@@ -1,14 +1,16 @@
 //! Referential actions: CASCADE, SET NULL and SET DEFAULT.
 //!
 //! An action changes referencing rows through the same code as a statement, which may queue further
-//! actions. Those run in the next *round*, so the order is breadth-first, as in PostgreSQL.
-//! RESTRICT is checked in its turn among the actions, and all other checks run last.
+//! actions. The steps that one write has caused form a *group*, and the groups run first in, first
+//! out, as in PostgreSQL. RESTRICT is checked in its turn among the actions, and all other checks
+//! run last.
 //!
-//! A round updates each row once, after all its actions have read the table. One row's new key
-//! may be another's old key, so an action that saw the writes of another could move a row twice.
+//! The ON UPDATE actions of a group write each table once, after all of them have read it. One
+//! row's new key may be another's old key, so an action that saw the writes of another could move a
+//! row twice.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
 
 use crdb_keys::Key;
 use crdb_value::{Datum, Result, Row, RowMap, SqlError, cast};
@@ -22,7 +24,7 @@ use crate::exec::ExecCtx;
 use crate::exec::apply::default_value;
 use crate::exec::build::build;
 use crate::exec::context::row_memory;
-use crate::exec::pending_keys::{DeferredChecks, KeyActions, KeyEvent, RoundStep};
+use crate::exec::pending_keys::{DeferredChecks, KeyActions, KeyEvent, KeyStep};
 use crate::plan::{KeyProbe, Reference, TableRules, WriteRules};
 
 /// Runs the actions and checks of a statement that has written all its rows.
@@ -69,29 +71,32 @@ pub(super) async fn run_actions(
     rules: &WriteRules,
     has_ended: bool,
 ) -> Result<()> {
+    if ctx.foreign_keys.actions.is_empty() {
+        return Ok(());
+    }
     let (memory, is_ordered) = (ctx.memory, rules.has_ordered_restrict());
-    let (mut next_round, mut changed_tables) = (Vec::new(), Vec::new());
-    while !next_round.is_empty() || !ctx.foreign_keys.actions.is_empty() {
-        next_round.extend(ctx.foreign_keys.take_steps(rules, &changed_tables));
-        let mut steps = std::mem::take(&mut next_round).into_iter();
+    let mut groups = VecDeque::new();
+    while let Some(group) = groups.pop_front().or_else(|| ctx.foreign_keys.take_group(rules)) {
+        let mut steps = group.into_iter();
         let mut unwritten: BTreeMap<u64, TableUpdates> = BTreeMap::new();
-        changed_tables.clear();
         while let Some(step) = steps.next() {
             if has_ended {
                 ctx.txn.renew_snapshot()?;
             }
+            // Consecutive deletes share one group if no RESTRICT can tell, which saves scans.
+            let has_own_group = is_ordered || !matches!(step, KeyStep::Delete(_));
+            if has_own_group {
+                groups.extend(ctx.foreign_keys.take_group(rules));
+            }
             let (table, bytes) = (step.child_table(), step.bytes());
             let child = rules.of(table).ok_or_else(unplanned_error)?;
             let updates = unwritten.entry(table).or_default();
-            if updates.run_step(ctx, child, step).await? {
-                changed_tables.push(table);
-            }
+            updates.run_step(ctx, child, step).await?;
             if steps.as_slice().iter().all(|later| later.child_table() != table) {
                 updates.write(ctx, child).await?;
             }
-            // Otherwise a key gets one step for all changes of its table, which saves scans.
-            if is_ordered {
-                next_round.extend(ctx.foreign_keys.take_steps(rules, &[]));
+            if has_own_group {
+                groups.extend(ctx.foreign_keys.take_group(rules));
             }
             ctx.foreign_keys.bytes -= bytes;
             ctx.memory = memory + unwritten.values().map(|it| it.bytes).sum::<usize>();
@@ -104,8 +109,8 @@ fn unplanned_error() -> SqlError {
     SqlError::internal("a referential action was not planned")
 }
 
-/// Splits the old keys into the groups that one scan looks for.
-fn key_groups(
+/// Splits the old keys into the chunks that one scan looks for.
+fn key_chunks(
     ctx: &ExecCtx<'_>,
     probe: &KeyProbe,
     changes: &[(Row, Option<Row>)],
@@ -114,7 +119,22 @@ fn key_groups(
     changes.chunks(size).map(|chunk| chunk.iter().map(|(old, _)| old.clone()).collect()).collect()
 }
 
-/// The updates of one table that a round has yet to write.
+async fn delete_referencing(
+    ctx: &mut ExecCtx<'_>,
+    child: &TableRules,
+    KeyActions { reference, changes }: KeyActions,
+) -> Result<()> {
+    let probe = reference.rows.as_ref().ok_or_else(unplanned_error)?;
+    for values in key_chunks(ctx, probe, &changes) {
+        let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
+        while let Some(rows) = scan.next(ctx).await? {
+            delete_rows(ctx, child, &rows).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The updates of one table that a group has yet to write.
 #[derive(Default)]
 struct TableUpdates {
     /// The old and the new value of each row, by its old primary key.
@@ -123,73 +143,31 @@ struct TableUpdates {
 }
 
 impl TableUpdates {
-    /// Runs a step on the table, and returns whether it has found rows to change.
     async fn run_step(
         &mut self,
         ctx: &mut ExecCtx<'_>,
         child: &TableRules,
-        step: RoundStep,
-    ) -> Result<bool> {
+        step: KeyStep,
+    ) -> Result<()> {
         match step {
-            RoundStep::Restrict(mut checks) => {
+            KeyStep::Restrict(mut checks) => {
                 checks.retain_suspects(ctx).await?;
-                // An earlier action may have cleared a column that it shares with this key.
+                // An earlier action may have changed a column that it shares with this key.
                 if !checks.values.is_empty() && !self.rows.is_empty() {
                     self.write(ctx, child).await?;
                     checks.retain_suspects(ctx).await?;
                 }
-                checks.check_suspects(ctx).await.map(|()| false)
+                checks.check_suspects(ctx).await
             }
-            RoundStep::Delete(actions) => self.delete_referencing(ctx, child, actions).await,
-            RoundStep::Update(action, actions) => {
-                // The child's defaults and checks are its owner's text, not the statement's.
-                let before = ctx.run_as(child.table.acl.owner());
-                let found = self.update_referencing(ctx, action, actions).await;
-                ctx.replaced_env = before;
-                found
+            KeyStep::Delete(actions) => delete_referencing(ctx, child, actions).await,
+            KeyStep::Detach(actions) => {
+                self.update_referencing(ctx, actions.reference.on_delete, actions).await?;
+                self.write(ctx, child).await
             }
-        }
-    }
-
-    async fn delete_referencing(
-        &mut self,
-        ctx: &mut ExecCtx<'_>,
-        child: &TableRules,
-        KeyActions { reference, changes }: KeyActions,
-    ) -> Result<bool> {
-        let probe = reference.rows.as_ref().ok_or_else(unplanned_error)?;
-        let mut has_found = false;
-        for values in key_groups(ctx, probe, &changes) {
-            let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
-            while let Some(mut rows) = scan.next(ctx).await? {
-                if !self.rows.is_empty() {
-                    rows = self.write_before_delete(ctx, (child, probe), rows).await?;
-                }
-                has_found |= !rows.is_empty();
-                delete_rows(ctx, child, &rows).await?;
+            KeyStep::Update(actions) => {
+                self.update_referencing(ctx, actions.reference.on_update, actions).await
             }
         }
-        Ok(has_found)
-    }
-
-    /// Writes the earlier updates of rows that are about to be deleted, since those can have
-    /// actions too. Returns the rows with their new values, if they still reference a deleted row.
-    async fn write_before_delete(
-        &mut self,
-        ctx: &mut ExecCtx<'_>,
-        (child, probe): (&TableRules, &KeyProbe),
-        found: Vec<Row>,
-    ) -> Result<Vec<Row>> {
-        let (mut rows, mut updates) = (Vec::new(), Vec::new());
-        for row in found {
-            match self.rows.entry(encode_row_key(&child.table, &row)) {
-                Entry::Vacant(_) => rows.push(row),
-                Entry::Occupied(it) if probe.value(&it.get().1) != probe.value(&row) => {}
-                Entry::Occupied(it) => updates.push(it.remove()),
-            }
-        }
-        write_updates(ctx, child, updates, Some(&mut rows)).await?;
-        Ok(rows)
     }
 
     /// Sets the referencing columns, without writing the rows.
@@ -198,15 +176,13 @@ impl TableUpdates {
         ctx: &mut ExecCtx<'_>,
         action: KeyAction,
         KeyActions { reference, changes }: KeyActions,
-    ) -> Result<bool> {
+    ) -> Result<()> {
         let probe = reference.rows.as_ref().ok_or_else(unplanned_error)?;
-        let groups = key_groups(ctx, probe, &changes);
+        let chunks = key_chunks(ctx, probe, &changes);
         let new_keys: RowMap<Option<Row>> = changes.into_iter().collect();
-        let mut has_found = false;
-        for values in groups {
+        for values in chunks {
             let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
             while let Some(rows) = scan.next(ctx).await? {
-                has_found |= !rows.is_empty();
                 for old in rows {
                     ctx.yield_budget.spend().await?;
                     let value = probe.value(&old);
@@ -223,7 +199,7 @@ impl TableUpdates {
                 }
             }
         }
-        Ok(has_found)
+        Ok(())
     }
 
     /// Adds an action's update of a row, and returns its memory. Where two keys share a column, the
@@ -255,37 +231,26 @@ impl TableUpdates {
         row_memory(merged).saturating_sub(before)
     }
 
+    /// Checks and writes the updates. The checks are the text of the table's owner, and run as it.
     async fn write(&mut self, ctx: &mut ExecCtx<'_>, child: &TableRules) -> Result<()> {
-        write_updates(ctx, child, std::mem::take(self).rows.into_values().collect(), None).await
-    }
-}
-
-/// Checks and writes updates as their table's owner, and adds the new rows to `copies`.
-async fn write_updates(
-    ctx: &mut ExecCtx<'_>,
-    child: &TableRules,
-    mut updates: Vec<(Row, Row)>,
-    mut copies: Option<&mut Vec<Row>>,
-) -> Result<()> {
-    if updates.is_empty() {
-        return Ok(());
-    }
-    let before = ctx.run_as(child.table.acl.owner());
-    let written = async {
-        for (_, new) in &mut updates {
-            ctx.yield_budget.spend().await?;
-            let bytes = row_memory(new);
-            complete_row(ctx, child, new)?;
-            ctx.reserve_memory(row_memory(new).saturating_sub(bytes))?;
-            if let Some(copies) = &mut copies {
-                copies.push(new.clone());
-            }
+        let mut updates: Vec<_> = std::mem::take(self).rows.into_values().collect();
+        if updates.is_empty() {
+            return Ok(());
         }
-        update_rows(ctx, child, updates, true).await.map(drop)
-    };
-    let written = Box::pin(written).await;
-    ctx.replaced_env = before;
-    written
+        let before = ctx.run_as(child.table.acl.owner());
+        let written = async {
+            for (_, new) in &mut updates {
+                ctx.yield_budget.spend().await?;
+                let bytes = row_memory(new);
+                complete_row(ctx, child, new)?;
+                ctx.reserve_memory(row_memory(new).saturating_sub(bytes))?;
+            }
+            update_rows(ctx, child, updates, true).await.map(drop)
+        };
+        let written = Box::pin(written).await;
+        ctx.replaced_env = before;
+        written
+    }
 }
 
 /// Returns a referencing row after an action. `new_key` is that of the referenced row.
@@ -301,7 +266,11 @@ async fn updated_row(
         let value = match (action, reference.defaults.get(nth)) {
             (KeyAction::Cascade, _) => copied_value(ctx, reference, nth, new_key)?,
             (KeyAction::SetDefault, Some(Some(default))) => {
-                default_value(ctx, default, build).await?
+                // The default is the text of the child's owner, not of the statement.
+                let before = ctx.run_as(reference.key.child.scan.table.acl.owner());
+                let value = default_value(ctx, default, build).await;
+                ctx.replaced_env = before;
+                value?
             }
             _ => Datum::Null,
         };
