@@ -39,6 +39,16 @@ pub struct Binding {
     pub unnamed: Unnamed,
 }
 
+/// Whether a line is meant to name a cluster. One that is misspelt, quoted or joined to the line
+/// before must not leave the cluster open.
+fn resembles_binding(line: &str) -> bool {
+    let key = line.split_once(CLUSTER_SCHEME).map(|(key, _)| key.to_ascii_lowercase());
+    key.is_some_and(|it| {
+        !it.starts_with('#')
+            && (it.is_empty() || it.starts_with("crdb") || it.contains(CLUSTER_KEY))
+    })
+}
+
 impl Binding {
     /// Reads the binding from the text of a CA bundle.
     pub fn parse(bundle: &str) -> Result<Self, Error> {
@@ -51,10 +61,7 @@ impl Binding {
                     ("users", None | Some(Unnamed::Users)) => Unnamed::Users,
                     _ => return Err(invalid("write either all or users")),
                 });
-            } else if line.starts_with(CLUSTER_KEY)
-                // A misspelt key must not leave the cluster open.
-                || (line.to_ascii_lowercase().starts_with("crdb") && line.contains(CLUSTER_SCHEME))
-            {
+            } else if line.starts_with(CLUSTER_KEY) || resembles_binding(line) {
                 let name = line.strip_prefix(CLUSTER_KEY).map(str::trim).filter(|it| is_name(it));
                 let name = name.ok_or_else(|| invalid("write crdb-cluster: crdb://DOMAIN/NAME"))?;
                 clusters.insert(name.to_owned());

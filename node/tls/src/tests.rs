@@ -317,6 +317,8 @@ fn a_malformed_binding_is_an_error() {
         "CRDB-Cluster: crdb://example.com/shop",
         "crdb-cluster: crdb://a b",
         "crdb-cluster crdb://a",
+        "'crdb-cluster: crdb://a'",
+        "-----END CERTIFICATE-----crdb-cluster: crdb://a",
         "crdb-unnamed: all",
         "crdb-cluster: crdb://a\ncrdb-unnamed: yes",
         "crdb-cluster: crdb://a\ncrdb-unnamed: users\ncrdb-unnamed: all",
