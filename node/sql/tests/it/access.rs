@@ -384,3 +384,14 @@ fn a_revocation_finds_the_grant_of_its_author_under_any_role() {
         assert_eq!(code(&mut bob, "TABLE t"), "42501", "{privileges}, {change}");
     }
 }
+
+#[test]
+fn removing_one_form_of_createdb_warns_of_the_other() {
+    let (attribute, privilege) = ("ALTER ROLE bob NOCREATEDB", "REVOKE SYSTEM ALL FROM bob");
+    for removals in [[attribute, privilege], [privilege, attribute]] {
+        let (_cluster, mut root) = cluster();
+        must(&mut root, "ALTER ROLE bob CREATEDB; GRANT SYSTEM CREATEDB TO bob");
+        let warnings = removals.map(|sql| block_on(run(&mut root, sql)).unwrap().notices.len());
+        assert_eq!(warnings, [1, 0], "{removals:?}");
+    }
+}

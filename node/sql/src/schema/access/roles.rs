@@ -6,7 +6,7 @@ use crdb_sqlfront::ast::{GrantAction, SystemPrivilege};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::edits::AccessEdits;
-use crate::catalog::role::{ADMIN_ROLE, PUBLIC_ROLE, ROOT_ROLE, RoleId, is_predefined};
+use crate::catalog::role::{ADMIN_ROLE, PUBLIC_ROLE, Power, ROOT_ROLE, RoleId, is_predefined};
 use crate::catalog::{NO_ROLE, Need, Object, denied};
 
 /// The longest name of a role in bytes, as in PostgreSQL. It fits a certificate's common name.
@@ -49,6 +49,15 @@ impl VariableChange {
 }
 
 impl RoleChange {
+    /// Whether it turns off the attribute that stands for a system privilege.
+    pub(super) fn removes(&self, privilege: SystemPrivilege) -> bool {
+        match privilege {
+            SystemPrivilege::CreateDb => self.create_db == Some(false),
+            SystemPrivilege::CreateRole => self.create_role == Some(false),
+            _ => false,
+        }
+    }
+
     fn is_only_password(&self) -> bool {
         [self.login, self.create_db, self.create_role, self.bypass_rls] == [None; 4]
             && self.valid_until.is_none()
@@ -131,6 +140,22 @@ impl AccessEdits<'_> {
                 role.verifier.clone_from(verifier);
             }
         })
+    }
+
+    /// Warns if a role still has a CREATEDB or CREATEROLE that the statement was to remove. Each is
+    /// both an attribute and a system privilege.
+    pub(super) fn warn_of_kept_privileges(
+        &mut self,
+        id: RoleId,
+        is_removed: impl Fn(SystemPrivilege) -> bool,
+    ) {
+        for it in [SystemPrivilege::CreateDb, SystemPrivilege::CreateRole] {
+            if is_removed(it) && self.roles().powers(id).contains(&Power::System(it)) {
+                let name = self.roles().name(id);
+                let remedy = "see SHOW USERS and SHOW SYSTEM GRANTS";
+                self.warn("01006", format!("role \"{name}\" still has {it}; {remedy}"));
+            }
+        }
     }
 
     /// Changes the defaults of a role in one database, or for 0 in all.

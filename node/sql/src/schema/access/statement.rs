@@ -184,6 +184,7 @@ impl StatementEdits<'_, '_> {
                 let found = self.role(role);
                 if let Some(id) = self.skip(*if_exists, SqlState::UNDEFINED_OBJECT, found)? {
                     self.edits.alter_role(id, options)?;
+                    self.edits.warn_of_kept_privileges(id, |it| options.removes(it));
                 }
             }
             AccessStatement::RoleDefault { role, database, .. } => {
@@ -199,11 +200,7 @@ impl StatementEdits<'_, '_> {
                 }
             }
             AccessStatement::Membership(grant) => self.membership(grant)?,
-            AccessStatement::SystemPrivileges(Grant { action, items, grantees }) => {
-                for grantee in self.grantees(grantees)? {
-                    self.edits.change_system_privileges(*action, items, grantee)?;
-                }
-            }
+            AccessStatement::SystemPrivileges(grant) => self.system_privileges(grant)?,
             AccessStatement::Privileges(Grant { action, items, grantees }, target) => {
                 let grantees = self.grantees(grantees)?;
                 for object in grant_objects(snapshot, &env.path, target)? {
@@ -242,6 +239,18 @@ impl StatementEdits<'_, '_> {
                     self.edits.revoke_all(role, database)?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    fn system_privileges(&mut self, grant: &Grant<SystemPrivilege>) -> Result<()> {
+        let Grant { action, items, grantees } = grant;
+        for grantee in self.grantees(grantees)? {
+            self.edits.change_system_privileges(*action, items, grantee)?;
+            self.edits.warn_of_kept_privileges(grantee, |it| {
+                matches!(action, GrantAction::Revoke { only_option: false, .. })
+                    && (items.is_empty() || items.contains(&it))
+            });
         }
         Ok(())
     }
