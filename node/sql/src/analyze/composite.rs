@@ -116,6 +116,34 @@ impl Analyzer<'_> {
         self.record((1..).map(|number| format!("f{number}")).zip(values).collect())
     }
 
+    /// Analyzes IS DISTINCT FROM. Two row constructors are compared field by field, so that each
+    /// pair gets its casts and loses its padding.
+    pub(super) fn is_distinct(
+        &mut self,
+        scope: &mut Scope,
+        (left, right): (&ast::Expr, &ast::Expr),
+        negated: bool,
+        pos: ast::Pos,
+        clause: Clause,
+    ) -> Result<Raw> {
+        let is_wildcard = |e: &ast::Expr| matches!(e, ast::Expr::Field { field, .. } if field.value == ALL_FIELDS);
+        if let (ast::Expr::Row(left, _), ast::Expr::Row(right, _)) = (left, right)
+            && left.len() == right.len()
+            && !left.iter().chain(right).any(is_wildcard)
+        {
+            // Unlike a chain of ORs, a CASE does not get deeper with the width of the rows.
+            let (mut branches, result) = (Vec::new(), |it| Raw::Const(Datum::Bool(it)));
+            for pair in left.iter().zip(right) {
+                branches
+                    .push((self.is_distinct(scope, pair, false, pos, clause)?, result(!negated)));
+            }
+            return Ok(Raw::Case { branches, otherwise: Box::new(result(negated)) });
+        }
+        let (left, right) = (self.expr(scope, left, clause)?, self.expr(scope, right, clause)?);
+        let (left, right) = self.coerce_for_comparison(left, right, "IS DISTINCT FROM", pos)?;
+        Ok(Raw::Distinct { left: Box::new(left), right: Box::new(right), negated })
+    }
+
     pub(super) fn record(&mut self, members: Vec<(String, Typed)>) -> Result<Typed> {
         let (mut fields, mut values) = (Vec::new(), Vec::new());
         for (name, mut value) in members {

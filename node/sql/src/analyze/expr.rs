@@ -96,14 +96,7 @@ impl Analyzer<'_> {
                 self.analyze_is_test(scope, expr, *test, *negated, clause)
             }
             ast::Expr::IsDistinctFrom { left, right, negated, pos } => {
-                let l = self.expr(scope, left, clause)?;
-                let r = self.expr(scope, right, clause)?;
-                let (left, right) = self.coerce_for_comparison(l, r, "IS DISTINCT FROM", *pos)?;
-                Ok(boolean(Raw::Distinct {
-                    left: Box::new(left),
-                    right: Box::new(right),
-                    negated: *negated,
-                }))
+                self.is_distinct(scope, (left, right), *negated, *pos, clause).map(boolean)
             }
             ast::Expr::InList { expr, list, negated, pos } => {
                 self.in_list(scope, expr, list, *negated, *pos, clause)

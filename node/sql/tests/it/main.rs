@@ -16,6 +16,7 @@ mod batches;
 mod catalog_cost;
 mod ddl_race;
 mod deadlocks;
+mod distinct_rows;
 mod dumps;
 mod generated_columns;
 mod harness;
