@@ -316,6 +316,7 @@ impl DistSender {
         let (mut probes, mut probed) = (InFlight::new(), vec![]);
         let mut timer = None;
         let mut moved_to = None;
+        let mut newer: Option<Arc<CachedRange>> = None;
         // The deadline for the silent node's response, once another node serves the range.
         let mut outcome_deadline = Duration::ZERO;
         loop {
@@ -327,9 +328,7 @@ impl DistSender {
                 }
                 WriteEvent::Probe(other, answer) => {
                     probed.retain(|it| *it != other);
-                    if matches!(&answer, Ok(response) if response.error.is_none()) {
-                        let start = &range.descriptor.start_key;
-                        self.cache.set_leaseholder(range.descriptor.range_id, start, Some(other));
+                    if self.record_probe(other, answer, newer.as_deref().unwrap_or(range)) {
                         // The address of a stopped node may drop packets, so that connecting to it
                         // takes longer to fail than the probe takes to find the lease.
                         if ticket.take() {
@@ -365,9 +364,12 @@ impl DistSender {
                     return Some(NextAction::Fail(SendError::Ambiguous { message }));
                 }
                 WriteEvent::Silence => {
-                    if self.has_silent_range_changed(batch, range, lookup) && ticket.take() {
+                    newer = self.newer_range(batch, range, &[node], lookup);
+                    if newer.is_some() && ticket.take() {
                         return Some(self.classify(node, withdrawn(), range, round, true));
                     }
+                    // The lease may go to a replica that the write's descriptor does not have yet.
+                    let range = newer.as_deref().unwrap_or(range);
                     // The election is near its end by the time that a node counts as silent.
                     let is_urgent = self.transport.is_silent(node);
                     timer = is_urgent.then(|| self.transport.sleep(self.config.probe_after / 3));
@@ -460,7 +462,7 @@ impl DistSender {
                     }
                 }
                 None if is_alive(&pending, round) => {}
-                None if self.has_silent_range_changed(batch, range, lookup) => {
+                None if self.newer_range(batch, range, &pending, lookup).is_some() => {
                     let reason = "no replica answered, and the range has changed".to_owned();
                     return Some(NextAction::Next { reason, hint: None, rerouted: true });
                 }

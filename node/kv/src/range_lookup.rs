@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use crdb_keys::pretty::Pretty;
-use crdb_keys::{Span, layout};
+use crdb_keys::{NodeId, Span, layout};
 use crdb_proto::kv::{self, BatchRequest, RangeDescriptor, Request, ScanRequest, request};
 use prost::Message as _;
 
@@ -61,20 +61,24 @@ impl DistSender {
         lookup.start(Box::pin(read), now + self.config.probe_after);
     }
 
-    /// Whether the cache has a newer descriptor than `range`, whose replicas are silent. It is
-    /// looked up again only after `keepalive_timeout`, so that slow links cause no lookups.
-    pub(crate) fn has_silent_range_changed<'a>(
+    /// Returns a newer descriptor than `range` from the cache, while the `awaited` replicas do not
+    /// respond. Unless one of them answers no pings either, the range is looked up again only after
+    /// `keepalive_timeout`, so that slow links cause no lookups.
+    pub(crate) fn newer_range<'a>(
         &'a self,
         batch: &BatchRequest,
         range: &CachedRange,
+        awaited: &[NodeId],
         lookup: &mut BackgroundLookup<'a>,
-    ) -> bool {
-        if self.transport.elapsed() < lookup.began + self.config.keepalive_timeout {
-            return false;
+    ) -> Option<Arc<CachedRange>> {
+        if self.transport.elapsed() < lookup.began + self.config.keepalive_timeout
+            && !awaited.iter().any(|node| self.transport.is_silent(*node))
+        {
+            return None;
         }
         self.look_up_again(batch, lookup);
         let cached = BatchSpan::of(batch).ok().and_then(|span| self.cache.lookup(span.start));
-        cached.is_some_and(|it| it.descriptor.generation > range.descriptor.generation)
+        cached.filter(|it| it.descriptor.generation > range.descriptor.generation)
     }
 
     /// Reads the meta range for the range that holds `key`.

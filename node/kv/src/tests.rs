@@ -263,6 +263,28 @@ async fn a_write_sent_to_a_former_replica_is_ambiguous_but_corrects_the_cache() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_frozen_leaseholder_is_left_for_a_replica_that_was_not_cached() {
+    let moved =
+        RangeDescriptor { replicas: [1, 2, 4].map(replica).into(), ..range(4, "a", "z", 7) };
+    // Either a follower or the meta range knows the new replica.
+    for (follower, meta) in [
+        (Behaviour::Follows(moved.clone()), Behaviour::Silent),
+        (Behaviour::Mismatch(Vec::new()), Behaviour::Meta(moved)),
+    ] {
+        for batch in [get("b"), put("b")] {
+            let (script, sender) = stale_cache(&follower);
+            script.set(1, Behaviour::Frozen);
+            script.set(5, meta.clone());
+            let is_write = batch.has_writes();
+            let outcome = sender.send(batch).await;
+            assert_eq!(matches!(outcome, Err(SendError::Ambiguous { .. })), is_write);
+            sender.send(put("b")).await.unwrap();
+            assert!(script.elapsed() < Duration::from_millis(1500), "{:?}", script.elapsed());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_silent_meta_range_does_not_delay_a_failover() {
     let (script, sender) = stale_cache(&Behaviour::NotLeaseholder(None));
     script.set(5, Behaviour::Silent);

@@ -22,6 +22,30 @@ pub(super) enum NextAction {
 }
 
 impl DistSender {
+    /// Caches what the response to a probe tells, and returns whether `node` has the lease.
+    pub(super) fn record_probe(
+        &self,
+        node: NodeId,
+        answer: TransportResult,
+        range: &CachedRange,
+    ) -> bool {
+        let Ok(response) = answer else { return false };
+        let descriptors = match response.error.map(|error| error.kind) {
+            None => {
+                let start = &range.descriptor.start_key;
+                self.cache.set_leaseholder(range.descriptor.range_id, start, Some(node));
+                return true;
+            }
+            Some(Some(Kind::NotLeaseholder(e))) => Vec::from_iter(e.descriptor),
+            Some(Some(Kind::RangeMismatch(e))) => e.descriptors,
+            Some(_) => Vec::new(),
+        };
+        for descriptor in descriptors {
+            self.cache.insert(descriptor);
+        }
+        false
+    }
+
     pub(super) fn classify(
         &self,
         node: NodeId,

@@ -25,6 +25,8 @@ use crate::{
 pub(super) enum Behaviour {
     Serves,
     NotLeaseholder(Option<u32>),
+    /// Rejects batches as a follower with this descriptor.
+    Follows(RangeDescriptor),
     Mismatch(Vec<RangeDescriptor>),
     /// Serves batches addressed to a post-split generation, and returns the new descriptors to
     /// others.
@@ -110,6 +112,10 @@ impl Transport for Script {
                 Behaviour::NotLeaseholder(hint) => error::Kind::NotLeaseholder(NotLeaseholder {
                     leaseholder: hint.map(replica),
                     descriptor: None,
+                }),
+                Behaviour::Follows(range) => error::Kind::NotLeaseholder(NotLeaseholder {
+                    leaseholder: None,
+                    descriptor: Some(range),
                 }),
                 Behaviour::Split(_)
                     if batch.header.as_ref().is_some_and(|h| h.range_generation > 1) =>
