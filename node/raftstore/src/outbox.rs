@@ -257,7 +257,7 @@ impl Outbox {
             peer.prompt.drain_into(*to, &mut batches);
             let prompt_count = batches.len() - first;
             peer.bulk.drain_into(*to, &mut batches);
-            for (at, (_, batch)) in batches[first..].iter_mut().enumerate() {
+            for (at, (_, batch)) in batches.iter_mut().skip(first).enumerate() {
                 batch.prompt = at < prompt_count;
                 peer.sequence += 1;
                 peer.ring.push_back((peer.sequence, sent));

@@ -49,9 +49,15 @@ impl Database {
     pub(crate) fn encode(&self, batch: &WriteBatch) -> rocksdb::WriteBatch {
         let mut out = rocksdb::WriteBatch::with_capacity_bytes(batch.byte_size() + 64);
         // The binding looks a family up by its name.
-        let mut handles = [None; Family::ALL.len()];
+        let [mut raft, mut state, mut lock, mut local] = [None; 4];
         let mut handle = |family: Family| {
-            *handles[usize::from(family.code())].get_or_insert_with(|| self.family(family))
+            let cached = match family {
+                Family::Raft => &mut raft,
+                Family::State => &mut state,
+                Family::Lock => &mut lock,
+                Family::Local => &mut local,
+            };
+            *cached.get_or_insert_with(|| self.family(family))
         };
         for op in batch.ops() {
             match op {
