@@ -273,7 +273,8 @@ impl DistSender {
     }
 
     /// Chooses the next replica: the hint, the cached leaseholder, the local node, then the others.
-    /// A follower read first tries the nearest replica, preferring a follower in a tie.
+    /// A follower read first tries the nearest replica, preferring a follower in a tie. Nodes that
+    /// answer no pings come last, or each range that names one would wait for it again.
     fn next_replica(
         &self,
         range: &CachedRange,
@@ -286,15 +287,18 @@ impl DistSender {
                 && holds_replica(&range.descriptor, *node)
         };
         let local = self.transport.local_node();
+        let is_silent = |node: &NodeId| *node != local && self.transport.is_silent(*node);
         let others = range.descriptor.replicas.iter().map(|r| NodeId(r.node_id));
         if round.nearest && round.tried.is_empty() {
             let nearness = |node: &NodeId| {
                 let tiers = self.transport.shared_tiers(*node);
-                (*node != local, Reverse(tiers), Some(*node) == range.leaseholder)
+                (is_silent(node), *node != local, Reverse(tiers), Some(*node) == range.leaseholder)
             };
             return others.filter(free).min_by_key(nearness);
         }
-        round.hint.into_iter().chain(range.leaseholder).chain([local]).chain(others).find(free)
+        let all = round.hint.into_iter().chain(range.leaseholder).chain([local]).chain(others);
+        let mut all = all.filter(free);
+        all.clone().find(|node| !is_silent(node)).or_else(|| all.next())
     }
 
     /// Sends a write to one replica. While that replica is silent, probes the others to see whether
@@ -337,11 +341,17 @@ impl DistSender {
                         if moved_to.replace(other).is_none() {
                             let timeout = self.outcome_timeout(node, batch);
                             outcome_deadline = self.transport.elapsed() + timeout;
-                            timer = Some(self.transport.sleep(timeout));
+                            timer = timeout.is_zero().then(|| self.transport.sleep(timeout));
                         }
                     }
                 }
-                WriteEvent::Silence if self.transport.elapsed() < outcome_deadline => timer = None,
+                // The node may be found silent only after the new lease was.
+                WriteEvent::Silence
+                    if self.transport.elapsed() < outcome_deadline
+                        && !self.outcome_timeout(node, batch).is_zero() =>
+                {
+                    timer = None
+                }
                 WriteEvent::Silence
                     if moved_to.is_none()
                         && self.is_alive(&keepalive, round)

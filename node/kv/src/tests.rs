@@ -285,6 +285,31 @@ async fn a_frozen_leaseholder_is_left_for_a_replica_that_was_not_cached() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cached_leaseholder_that_is_frozen_is_tried_last() {
+    for batch in [get("b"), put("b")] {
+        let (script, sender) =
+            cluster([Behaviour::NotLeaseholder(Some(2)), Behaviour::Frozen, Behaviour::Serves]);
+        sender.cache().set_leaseholder(4, b"a", Some(NodeId(2)));
+        sender.send(batch).await.unwrap();
+        assert_eq!(script.elapsed(), Duration::ZERO);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_transaction_stops_waiting_once_its_node_is_known_to_be_frozen() {
+    let mut intent = put("b");
+    intent.header = Some(BatchHeader { txn: Some(TxnMeta::default()), ..BatchHeader::default() });
+    let (script, sender) = cluster([Behaviour::Silent, Behaviour::Serves, Behaviour::Refuses]);
+    let pings_fail = async {
+        tokio::time::sleep(Duration::from_millis(800)).await;
+        script.set(1, Behaviour::Frozen);
+    };
+    let (outcome, ()) = tokio::join!(sender.send(intent), pings_fail);
+    assert!(matches!(outcome, Err(SendError::Ambiguous { .. })));
+    assert_eq!(script.elapsed().as_millis(), 900);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_silent_meta_range_does_not_delay_a_failover() {
     let (script, sender) = stale_cache(&Behaviour::NotLeaseholder(None));
     script.set(5, Behaviour::Silent);
