@@ -24,6 +24,10 @@ DIFFERENCES = {
     "cyclic grant option": ("GRANT", "back to your own grantor"),
     "REVOKE without rights on columns": (r"REVOKE [A-Z, ]+ ON", "permission denied for column"),
 }
+# The grants on columns that outlive their grantor's option on the table. crdb revokes them with it,
+# so a world ends once PostgreSQL has one.
+ORPHANED_GRANTS = """SELECT FROM pg_attribute, aclexplode(attacl) WHERE attacl IS NOT NULL
+    AND NOT has_column_privilege(grantor, attrelid, attnum, privilege_type || ' WITH GRANT OPTION')"""
 
 
 class Generator:
@@ -182,6 +186,12 @@ def outcome(connection, sql):
         return error.pgcode, str(error)
 
 
+def has_orphaned_grants(connection):
+    with connection.cursor() as cursor:
+        cursor.execute(ORPHANED_GRANTS)
+        return cursor.rowcount > 0
+
+
 def run_world(rng, world, counts):
     reference, nodes = os.environ["REFERENCE_ADDRESS"], os.environ["ALL_ADDRESSES"].split(",")
     generator, database, log = Generator(rng, world), f"world{world}", []
@@ -215,7 +225,11 @@ def run_world(rng, world, counts):
     for at, user in enumerate(generator.users):
         sessions[user] = [connect(user, reference, database), connect(user, nodes[at % len(nodes)], database)]
     for _ in range(STATEMENTS_PER_WORLD):
-        run(*generator.statement())
+        user, sql = generator.statement()
+        run(user, sql)
+        if sql.startswith("REVOKE") and has_orphaned_grants(sessions[None][0]):
+            counts["worlds ended by an orphaned grant"] += 1
+            break
     for table in (f"{schema}.{name}" for schema in SCHEMAS for name in TABLES):
         run(None, f"TABLE {table}")
     for connection in sum(sessions.values(), []):
