@@ -207,7 +207,7 @@ def run_world(rng, world, counts):
                 counts[f"skipped: {name}"] += 1
                 return
         code, found = outcome(sessions[user][1], sql)
-        if expected == (0, []) and code == "42501" and re.search(r"[bv]\d y ", sql):
+        if expected == (0, []) and code == "42501" and re.search(r"[bv]\d [xy] ", sql):
             # PostgreSQL 15 does not check the tables of a view that its planner has proven unneeded.
             counts["skipped: unneeded view"] += 1
             return
