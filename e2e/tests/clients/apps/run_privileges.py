@@ -28,6 +28,20 @@ DIFFERENCES = {
 # so a world ends once PostgreSQL has one.
 ORPHANED_GRANTS = """SELECT FROM pg_attribute, aclexplode(attacl) WHERE attacl IS NOT NULL
     AND NOT has_column_privilege(grantor, attrelid, attnum, privilege_type || ' WITH GRANT OPTION')"""
+REVOKE = re.compile(
+    r"REVOKE (?P<option>GRANT OPTION FOR )?(?P<privileges>[A-Z, ]+?)(?: \((?P<columns>.*)\))? "
+    r"ON (?:SCHEMA )?(?P<name>\S+) FROM (?P<grantee>\w+)"
+)
+# The grants that a REVOKE names and that one of its author's roles made. PostgreSQL acts for one
+# of these roles and crdb for all, so a world ends once PostgreSQL keeps such a grant.
+KEPT_GRANTS = """SELECT FROM (
+        SELECT relacl, NULL FROM pg_class WHERE oid = to_regclass(%(name)s)
+        UNION ALL SELECT attacl, attname FROM pg_attribute WHERE attrelid = to_regclass(%(name)s)
+        UNION ALL SELECT nspacl, NULL FROM pg_namespace WHERE nspname = %(name)s
+    ) objects (acl, name), aclexplode(nullif(acl, '{}'))
+    WHERE pg_has_role(grantor, 'USAGE') AND grantee = coalesce(to_regrole(%(grantee)s)::oid, 0)
+    AND %(privileges)s ~ ('ALL|' || privilege_type) AND (%(option)s IS NULL OR is_grantable)
+    AND (%(columns)s IS NULL OR %(columns)s ~ name)"""
 
 
 class Generator:
@@ -186,10 +200,26 @@ def outcome(connection, sql):
         return error.pgcode, str(error)
 
 
-def has_orphaned_grants(connection):
+def has_rows(connection, query, parameters=None):
     with connection.cursor() as cursor:
-        cursor.execute(ORPHANED_GRANTS)
+        cursor.execute(query, parameters)
         return cursor.rowcount > 0
+
+
+def joins_unreadable_view(reference, sql):
+    """Whether the statement joins a view that PostgreSQL refuses to read by itself."""
+    views = re.findall(r"(\S*[bv]\d) [xy] ", sql)
+    return any(outcome(reference, f"SELECT count(*) FROM {view}")[0] == "42501" for view in views)
+
+
+def difference_after(reference, user, sql):
+    """Names the deliberate difference in grants that a successful statement has left, if any."""
+    if sql.startswith("REVOKE") and has_rows(reference, ORPHANED_GRANTS):
+        return "an orphaned grant"
+    revoke = REVOKE.match(sql)
+    if user and revoke and has_rows(reference, KEPT_GRANTS, revoke.groupdict()):
+        return "a REVOKE for several roles"
+    return None
 
 
 def run_world(rng, world, counts):
@@ -201,16 +231,17 @@ def run_world(rng, world, counts):
     sessions = {None: [connect("postgres", reference, database), connect("root", nodes[0], database)]}
 
     def run(user, sql):
+        """Compares one statement, and returns whether it succeeded on both."""
         expected_code, expected = outcome(sessions[user][0], sql)
         for name, (start, message) in DIFFERENCES.items():
             if expected_code and re.match(start, sql) and message in expected:
                 counts[f"skipped: {name}"] += 1
-                return
+                return False
         code, found = outcome(sessions[user][1], sql)
-        if expected == (0, []) and code == "42501" and re.search(r"[bv]\d [xy] ", sql):
+        if expected == (0, []) and code == "42501" and joins_unreadable_view(sessions[user][0], sql):
             # PostgreSQL 15 does not check the tables of a view that its planner has proven unneeded.
             counts["skipped: unneeded view"] += 1
-            return
+            return False
         log.append(f"/* {user or 'admin'} {expected_code or 'ok'} */ {sql}")
         # A statement with two faults may report either.
         is_equal = found == expected if code is None else expected_code and code[:2] in ("22", "23", "3F", "42")
@@ -219,6 +250,7 @@ def run_world(rng, world, counts):
             raise SystemExit(f"{history}\nPostgreSQL: {expected_code} {expected}\ncrdb: {code} {found}")
         counts[{None: "allowed", "42501": "denied"}.get(expected_code, "failed otherwise")] += 1
         counts["other SQLSTATEs"] += code != expected_code
+        return code is None
 
     for sql in generator.setup():
         run(None, sql)
@@ -226,9 +258,8 @@ def run_world(rng, world, counts):
         sessions[user] = [connect(user, reference, database), connect(user, nodes[at % len(nodes)], database)]
     for _ in range(STATEMENTS_PER_WORLD):
         user, sql = generator.statement()
-        run(user, sql)
-        if sql.startswith("REVOKE") and has_orphaned_grants(sessions[None][0]):
-            counts["worlds ended by an orphaned grant"] += 1
+        if run(user, sql) and (difference := difference_after(sessions[user][0], user, sql)):
+            counts[f"worlds ended by {difference}"] += 1
             break
     for table in (f"{schema}.{name}" for schema in SCHEMAS for name in TABLES):
         run(None, f"TABLE {table}")
