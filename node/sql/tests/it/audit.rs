@@ -44,9 +44,9 @@ fn changes_and_refusals_name_their_roles_objects_and_privileges() {
     }
     expect![[r#"
         EventType: ddl, Objects: [defaultdb.public.t], Tag: CREATE TABLE, User: root
-        EventType: create_role, Roles: [readers], User: root
-        EventType: create_role, GrantedRoles: [readers], Roles: [alice, readers], User: root
-        EventType: create_role, Roles: [bob], User: root
+        CreatedRoles: [readers], EventType: create_role, Roles: [readers], User: root
+        CreatedRoles: [alice], EventType: create_role, GrantedRoles: [readers], Roles: [alice, readers], User: root
+        CreatedRoles: [bob], EventType: create_role, Roles: [bob], User: root
         Action: GRANT, EventType: change_table_privilege, Objects: [defaultdb.public.t], Privileges: [SELECT], Roles: [readers], User: root
         Action: GRANT, EventType: change_table_privilege, Objects: [defaultdb.public.t], Privileges: [SELECT (k), UPDATE], Roles: [public, root], User: root
         EventType: ddl, Objects: [defaultdb.public.t, defaultdb.public.u], Tag: ALTER TABLE, User: root

@@ -145,6 +145,20 @@ impl<'a> AccessEdits<'a> {
         Ok((acl, before.kind))
     }
 
+    /// Adds to `event` the roles that are new, and those whose password is set, changed or removed.
+    /// The arguments of an idempotent admin call show neither.
+    fn with_role_changes(&self, event: AuditEvent) -> AuditEvent {
+        let edited = || self.edited_roles.iter().filter_map(|id| self.roles.by_id(*id));
+        let before = |id| self.snapshot.roles.by_id(id);
+        let created = edited().filter(|role| before(role.id).is_none());
+        let passwords = edited().filter(|role| {
+            role.verifier.as_ref() != before(role.id).and_then(|it| it.verifier.as_ref())
+        });
+        event
+            .with_list("CreatedRoles", created.map(|role| &role.name))
+            .with_list("PasswordChangedFor", passwords.map(|role| &role.name))
+    }
+
     /// Returns the writes of the descriptors that differ. Those of relations keep their `modified`,
     /// because no schema change, transaction or cached sequence value is affected.
     fn into_change(self, now: u64) -> (Change, Vec<AccessNotice>) {
@@ -214,6 +228,7 @@ impl SqlNode {
             {
                 edits.require_v0_2()?;
             }
+            let event = edits.with_role_changes(event.clone());
             let (mut change, notices) = edits.into_change(now);
             let outcome = AccessOutcome { value, changed: !change.writes.is_empty(), notices };
             if !outcome.changed {
@@ -221,7 +236,7 @@ impl SqlNode {
             }
             let ChangedNames { objects, roles } = ChangedNames::of(snapshot, &change.writes)?;
             let roles = roles.into_iter().chain(named);
-            let event = event.clone().with_list("Objects", objects).with_list("Roles", roles);
+            let event = event.with_list("Objects", objects).with_list("Roles", roles);
             change.record(self, &event);
             Ok(Decision::Publish(change, (outcome, Some(event))))
         };
