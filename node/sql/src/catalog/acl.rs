@@ -230,7 +230,7 @@ impl Acl {
     }
 
     /// Lists the entries that were granted, on the object and on its columns.
-    pub(super) fn granted_entries(&self) -> impl Iterator<Item = &AclEntry> {
+    pub(crate) fn granted_entries(&self) -> impl Iterator<Item = &AclEntry> {
         self.entries.iter().chain(self.columns.iter().flat_map(|it| &it.entries))
     }
 

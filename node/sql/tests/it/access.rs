@@ -317,6 +317,76 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
     assert!(cluster.nodes[1].login(name).is_none());
 }
 
+/// Changes the privileges of the managed user `u`.
+fn manage(cluster: &Cluster, grants: Vec<Grant>, revokes: Vec<Grant>) {
+    let [name, managed_by, user, address] = ["u", "me", "root", ""].map(str::to_owned);
+    let managed_record = Some(String::new());
+    let request = ApplyUserRequest {
+        name,
+        managed_by,
+        managed_record,
+        grants,
+        revokes,
+        ..Default::default()
+    };
+    block_on(cluster.nodes[0].apply_user(&request, &Actor { user, address })).unwrap();
+}
+
+/// Returns a grant on the table `t`, or on what contains it.
+fn grant_on(target: GrantTarget, privileges: &[&str]) -> Grant {
+    let [database, schema, name] = ["defaultdb", "public", "t"].map(str::to_owned);
+    let privileges = privileges.iter().copied().map(str::to_owned).collect();
+    Grant { privileges, target: target.into(), database, schema, name }
+}
+
+#[test]
+fn the_event_of_a_managed_user_tells_its_creation_and_each_change_of_password() {
+    let (cluster, mut root) = cluster();
+    let verifier = Verifier::with_seed("secret", b"salt").to_text();
+    for (verifier, roles) in
+        [("", None), (&verifier, None), (&verifier, Some("readers")), ("", None)]
+    {
+        let [name, managed_by, user, address] = ["u", "me", "root", ""].map(str::to_owned);
+        let (verifier, grant_roles) =
+            (Some(verifier.to_owned()), Vec::from_iter(roles.map(str::to_owned)));
+        let request =
+            ApplyUserRequest { name, managed_by, verifier, grant_roles, ..Default::default() };
+        block_on(cluster.nodes[0].apply_user(&request, &Actor { user, address })).unwrap();
+    }
+    let events = must(&mut root, "SELECT info FROM system.eventlog WHERE info LIKE '%apply_user%'");
+    let count = |text| events.iter().filter(|it| it.contains(text)).count();
+    let texts =
+        ["apply_user", r#""CreatedRoles": ["u"]"#, r#""PasswordChangedFor": ["u"]"#, "SCRAM"];
+    assert_eq!(texts.map(count), [4, 1, 2, 0], "{events:?}");
+}
+
+#[test]
+fn a_managed_grant_includes_backup_only_if_it_names_it() {
+    let (cluster, mut root) = cluster();
+    for (privileges, count) in [(&["ALL"][..], 0), (&["ALL", "BACKUP"], 1)] {
+        manage(&cluster, vec![grant_on(GrantTarget::Database, privileges)], Vec::new());
+        let grants = must(&mut root, "SHOW GRANTS ON DATABASE defaultdb FOR u");
+        assert_eq!(grants.iter().filter(|it| it.contains("BACKUP")).count(), count, "{grants:?}");
+    }
+}
+
+#[test]
+fn a_managed_revocation_covers_the_grants_of_other_roles() {
+    for target in [GrantTarget::Table, GrantTarget::AllTables] {
+        let (cluster, mut root) = cluster();
+        manage(&cluster, vec![grant_on(target, &["SELECT"])], Vec::new());
+        must(
+            &mut root,
+            "GRANT ALL ON t TO bob WITH GRANT OPTION; SET ROLE bob;
+             GRANT SELECT, SELECT (k), INSERT ON t TO u; RESET ROLE",
+        );
+        manage(&cluster, Vec::new(), vec![grant_on(target, &["SELECT"])]);
+        must(&mut root, "SET ROLE u; INSERT INTO t VALUES (2)");
+        assert_eq!(code(&mut root, "SELECT k FROM t"), "42501");
+        must(&mut root, "SET ROLE bob; SELECT k FROM t");
+    }
+}
+
 #[test]
 fn a_managed_grant_is_revoked_after_its_object_was_renamed() {
     let renames = [
@@ -332,24 +402,11 @@ fn a_managed_grant_is_revoked_after_its_object_was_renamed() {
         let [database, schema, name, select] = ["d", "s", "t", "SELECT"].map(str::to_owned);
         let grant =
             Grant { privileges: vec![select], target: target.into(), database, schema, name };
-        let apply = |grants, revokes| {
-            let [name, managed_by, user, address] = ["u", "me", "root", ""].map(str::to_owned);
-            let managed_record = Some(String::new());
-            let request = ApplyUserRequest {
-                name,
-                managed_by,
-                managed_record,
-                grants,
-                revokes,
-                ..Default::default()
-            };
-            block_on(cluster.nodes[0].apply_user(&request, &Actor { user, address })).unwrap();
-        };
         let held = "SELECT 1 WHERE has_table_privilege('u', 't', 'SELECT')";
-        apply(vec![grant.clone()], Vec::new());
+        manage(&cluster, vec![grant.clone()], Vec::new());
         must(&mut root, rename);
         assert_eq!(must(&mut root, held).len(), 1);
-        apply(Vec::new(), vec![grant]);
+        manage(&cluster, Vec::new(), vec![grant]);
         assert_eq!(must(&mut root, held).len(), 0, "{rename}");
     }
 }

@@ -9,6 +9,9 @@ use crate::catalog::column_acl::OF_COLUMN;
 use crate::catalog::role::{PUBLIC_ROLE, RoleId, system_mask, system_privileges};
 use crate::catalog::{Need, Object, ObjectInfo, denied};
 
+/// A plain REVOKE with CASCADE.
+pub(super) const REVOKE: GrantAction = GrantAction::Revoke { only_option: false, cascade: true };
+
 fn check_grantee(action: GrantAction, grantee: RoleId) -> Result<()> {
     if grantee == PUBLIC_ROLE && action == (GrantAction::Grant { with_option: true }) {
         let message = "grant options can only be granted to roles";
@@ -93,6 +96,24 @@ impl AccessEdits<'_> {
             check_grantee(action, *grantee)?;
             acl.apply(kind, (&grantors, *grantee), action, mask)
         })
+    }
+
+    /// Revokes privileges whoever has granted them, with all that the grantee has passed on. An
+    /// author that cannot act as the owner revokes only its own grants.
+    pub(super) fn revoke_for_all_grantors(
+        &mut self,
+        privileges: &[Privilege],
+        object: Object,
+        grantee: RoleId,
+    ) -> Result<()> {
+        self.change_privileges(REVOKE, privileges, object, &[grantee])?;
+        if !self.rights.is_member(self.object(object)?.acl.owner()) {
+            return Ok(());
+        }
+        let (acl, kind) = self.acl(object)?;
+        let received = acl.granted_entries().filter(|it| it.grantee == grantee);
+        let grantors = Vec::from_iter(received.map(|it| it.grantor));
+        acl.apply(kind, (&grantors, grantee), REVOKE, kind.mask(privileges)?)
     }
 
     fn warn_of_missing_option(&mut self, action: GrantAction, granted: Mask, object: &str) {

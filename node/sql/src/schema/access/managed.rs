@@ -18,6 +18,7 @@ use crdb_value::system_names::{PUBLIC, SYSTEM};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::edits::AccessEdits;
+use super::grants::REVOKE;
 use super::renamed::{remember, with_renamed};
 use super::roles::{RoleChange, check_role_name, duplicate_role, reserved_name};
 use crate::analyze::{grant_objects, resolve_schema, undefined_database};
@@ -29,7 +30,6 @@ use crate::expr::Vars;
 use crate::node::SqlNode;
 
 const GRANT: GrantAction = GrantAction::Grant { with_option: false };
-const REVOKE: GrantAction = GrantAction::Revoke { only_option: false, cascade: true };
 
 /// The attributes of a role that decide its login.
 #[derive(Clone, Debug)]
@@ -285,8 +285,18 @@ fn apply_grant(
         Ok(objects) => objects,
         Err(error) => return Ok(Some(error.message.clone())),
     };
+    // ALL does not include BACKUP.
+    let adds_backup = privileges.is_empty()
+        && kind == ObjectKind::Database
+        && grant.privileges.iter().any(|word| Privilege::find(word) == Some(Privilege::Backup));
     for object in objects {
-        edits.change_privileges(action, &privileges, object, &[grantee])?;
+        match action.is_grant() {
+            true => edits.change_privileges(action, &privileges, object, &[grantee])?,
+            false => edits.revoke_for_all_grantors(&privileges, object, grantee)?,
+        }
+        if adds_backup {
+            edits.change_privileges(action, &[Privilege::Backup], object, &[grantee])?;
+        }
     }
     if let GrantTarget::AllTables(schemas) | GrantTarget::AllSequences(schemas) = &target {
         for schema in schemas {
