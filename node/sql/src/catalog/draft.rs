@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crdb_keys::{Key, layout};
 use crdb_value::Result;
 
+use super::inherited::InheritedGrants;
 use super::lock::LockMode;
 use super::merge::Versions;
 use super::{CatalogData, DescState, Descriptor, TableDesc};
@@ -21,6 +22,8 @@ pub(crate) struct Draft {
     others: BTreeMap<Key, Option<Bytes>>,
     /// The published descriptors from which those of a transaction were derived.
     origins: BTreeMap<u64, Descriptor>,
+    /// The published default privileges that each new relation of a transaction has received.
+    inherited: BTreeMap<u64, InheritedGrants>,
     /// The name of an object whose change could not be merged with a published one.
     unmerged: Option<String>,
 }
@@ -111,12 +114,20 @@ impl Draft {
             }
             self.origins.extend(published.map(|it| (id, it)));
         }
+        for (id, _) in self.inherited.iter().filter(|(_, it)| it.were_revoked(base)) {
+            if let Some((Some(relation), _)) = self.descriptors.get(id) {
+                self.unmerged = Some(relation.name().map_or("", |(_, name)| name).to_owned());
+            }
+        }
     }
 
     /// Adds later writes, which were computed from this draft on top of `base`.
     pub(crate) fn extend(&mut self, later: Self, base: &CatalogData) {
         let origins = later.descriptors.keys().filter_map(|id| Some((*id, base.descriptor(*id)?)));
         self.origins.extend(origins);
+        let is_new = |id| !self.origins.contains_key(&id) && !self.descriptors.contains_key(&id);
+        let new = later.written().filter(|it| is_new(it.id()));
+        self.inherited.extend(new.filter_map(|it| Some((it.id(), InheritedGrants::of(it, base)?))));
         self.descriptors.extend(later.descriptors);
         self.others.extend(later.others);
     }

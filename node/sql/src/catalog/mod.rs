@@ -37,6 +37,7 @@ mod exported;
 pub(crate) mod extension;
 mod history;
 mod index_layout;
+mod inherited;
 mod key_owners;
 mod late_writes;
 mod lease;

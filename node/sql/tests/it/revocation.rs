@@ -318,3 +318,24 @@ fn a_cursor_does_not_outlast_the_role_that_its_condition_tests() {
         assert_eq!(code(&mut alice, "FETCH ALL c"), "42501", "{relation}");
     }
 }
+
+#[test]
+fn a_new_relation_does_not_commit_a_default_privilege_that_was_revoked_meanwhile() {
+    for (create, change, ending) in [
+        ("TABLE u AS SELECT 1 AS k", "REVOKE SELECT ON TABLES FROM bob", "40001"),
+        ("VIEW u AS SELECT 1 AS k", "REVOKE SELECT ON TABLES FROM bob", "40001"),
+        ("SEQUENCE u", "REVOKE SELECT ON SEQUENCES FROM bob", "40001"),
+        ("SEQUENCE u", "REVOKE SELECT ON TABLES FROM bob", "ok"),
+        ("TABLE u ()", "GRANT INSERT ON TABLES TO bob", "ok"),
+        ("INDEX ON t (k)", "REVOKE SELECT ON TABLES FROM bob", "ok"),
+    ] {
+        let (cluster, mut root) = cluster();
+        for kind in ["TABLES", "SEQUENCES"] {
+            must(&mut root, &format!("ALTER DEFAULT PRIVILEGES GRANT SELECT ON {kind} TO bob"));
+        }
+        let mut other = cluster.session(1);
+        must(&mut other, &format!("SET autocommit_before_ddl = off; BEGIN; CREATE {create}"));
+        must(&mut root, &format!("ALTER DEFAULT PRIVILEGES {change}"));
+        assert_eq!(code(&mut other, "COMMIT"), ending, "{create}, then {change}");
+    }
+}
