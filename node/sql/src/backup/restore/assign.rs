@@ -99,7 +99,7 @@ pub(super) fn assign(
             Arc::make_mut(it).name.clone_from(name);
         }
         if !keeps_grants {
-            grant_defaults(target, &mut new, user);
+            grant_defaults(target, &mut new);
         }
         objects.push((old, new));
     }
@@ -128,18 +128,19 @@ fn check_empty(target: &CatalogData) -> Result<()> {
 }
 
 /// Gives a relation in an existing database the default privileges that a new one would get.
-fn grant_defaults(target: &CatalogData, object: &mut Descriptor, user: RoleId) {
+pub(super) fn grant_defaults(target: &CatalogData, object: &mut Descriptor) {
     let Some(place) = place_of(object) else { return };
     let Some(database) = target.database_by_id(place.0) else { return };
-    let acl = |kind| database.access.new_acl(place, kind, user);
+    let acl = |kind, owner| database.access.new_acl(place, kind, owner);
     match object {
         Descriptor::Table(it) => {
-            let (table, mut acl) = (Arc::make_mut(it), acl(ObjectKind::Table));
+            let table = Arc::make_mut(it);
+            let mut acl = acl(ObjectKind::Table, table.acl.owner());
             acl.audited = table.acl.audited;
             table.acl = acl;
         }
         Descriptor::Sequence(it) => {
-            *it = Arc::new((**it).clone().with_acl(&acl(ObjectKind::Sequence)));
+            *it = Arc::new((**it).clone().with_acl(&acl(ObjectKind::Sequence, it.acl().owner())));
         }
         _ => {}
     }

@@ -69,6 +69,10 @@ pub(super) struct RestorePlan {
     /// as they do the recovery.
     #[prost(uint64, tag = "16")]
     pub(super) recovery_epoch: u64,
+    /// Whether relations get the target's default privileges at their publication. Old nodes may
+    /// ignore it: those at the start then apply.
+    #[prost(bool, tag = "17")]
+    pub(super) grants_defaults: bool,
 }
 
 impl RestorePlan {

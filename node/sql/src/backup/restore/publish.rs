@@ -12,7 +12,7 @@ use crdb_keys::{Key, layout};
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::NamedZone;
 
-use super::assign::{Assignment, has_values};
+use super::assign::{Assignment, grant_defaults, has_values};
 use super::cluster::{merge_database, merge_roles};
 use super::plan::RestorePlan;
 use super::select::place_of;
@@ -142,7 +142,12 @@ pub(super) fn publish(
     records: &[(Key, Bytes)],
 ) -> Result<Change> {
     check_adopted(snapshot, plan)?;
-    let (mut change, objects) = (Change::new(snapshot), merged_objects(snapshot, planned, now)?);
+    let (mut change, mut objects) =
+        (Change::new(snapshot), merged_objects(snapshot, planned, now)?);
+    if plan.grants_defaults {
+        // A GRANT or REVOKE on all tables has not seen these yet.
+        objects.iter_mut().for_each(|object| grant_defaults(snapshot, object));
+    }
     for object in &objects {
         change.writes.push((layout::descriptor_key(object.id()), Some(object.encode())));
         let parent = match object {

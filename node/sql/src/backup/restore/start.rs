@@ -186,6 +186,7 @@ impl SqlNode {
                 .then(|| backup.cluster_id.clone()),
             source_end_nanos: source.newest.map(|it| it.wall_nanos),
             recovery_epoch: source.recovery_epoch,
+            grants_defaults: assignment.ids.owner.is_some(),
         };
         check_covered(&plan.moves, &backup.spans)?;
         check_destinations(source, &plan.moves)?;

@@ -1,5 +1,6 @@
 //! Backups and restores, with destinations in memory.
 
+mod default_privileges;
 mod export_contents;
 mod export_fixture;
 mod export_job;
