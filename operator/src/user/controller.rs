@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crdb_api::v1alpha1::CrdbUser;
+use crdb_operator_core::user::Password;
 use futures::StreamExt as _;
 use kube::ResourceExt as _;
 use kube::api::Api;
@@ -26,27 +27,29 @@ type Guarded = DeserializeGuard<CrdbUser>;
 /// The maximum number of users that are reconciled concurrently.
 const CONCURRENCY: u16 = 4;
 
-/// The timers of one CrdbUser. Losing them costs one call to the database.
-#[derive(Clone, Copy)]
-struct Timers {
+/// The in-memory state of one CrdbUser. Losing it costs one call to the database.
+#[derive(Clone)]
+struct UserState {
     /// The generation that was last reconciled.
     generation: Option<i64>,
     /// The time of the next reconcile of that generation.
     due: Instant,
     /// The time at which the database last accepted the user.
     applied_at: Option<Instant>,
+    /// The password that it last accepted.
+    applied_password: Option<Password>,
 }
 
 struct Users {
     ctx: Arc<Context>,
     store: Store<Guarded>,
-    /// The timers by UID.
-    timers: Mutex<HashMap<String, Timers>>,
+    /// The states by UID.
+    states: Mutex<HashMap<String, UserState>>,
 }
 
 impl Users {
-    fn timers(&self) -> MutexGuard<'_, HashMap<String, Timers>> {
-        self.timers.lock().unwrap_or_else(PoisonError::into_inner)
+    fn states(&self) -> MutexGuard<'_, HashMap<String, UserState>> {
+        self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the cached CrdbUsers that name the same SQL user as `user`.
@@ -59,12 +62,12 @@ impl Users {
         same.cloned().collect()
     }
 
-    /// Stores timers, and drops those of deleted users, for which no reconcile runs.
-    fn remember(&self, uid: String, timers: Timers) {
+    /// Stores a state, and drops those of deleted users, for which no reconcile runs.
+    fn remember(&self, uid: String, state: UserState) {
         let stale = self.ctx.limits.reconcile_timeout;
-        let mut all = self.timers();
+        let mut all = self.states();
         all.retain(|_, it| it.due.elapsed() < stale);
-        all.insert(uid, timers);
+        all.insert(uid, state);
     }
 }
 
@@ -78,7 +81,7 @@ pub(crate) async fn run(ctx: Arc<Context>, namespace: Option<String>, stop: Canc
         controller::Config::default().debounce(ctx.limits.debounce).concurrency(CONCURRENCY);
     let controller = Controller::new(api, watcher::Config::default()).with_config(config);
     let _exported = ctx.metrics.export(controller.store());
-    let users = Arc::new(Users { ctx, store: controller.store(), timers: Mutex::default() });
+    let users = Arc::new(Users { ctx, store: controller.store(), states: Mutex::default() });
     let reconciles =
         controller.graceful_shutdown_on(stop.clone().cancelled_owned()).run(handle, retry, users);
     let reconciles = reconciles.for_each(|result| async move {
@@ -93,17 +96,20 @@ async fn handle(object: Arc<Guarded>, users: Arc<Users>) -> Result<Action, Error
     let user = object.0.as_ref().map_err(|it| Error::Undecodable(it.error.to_string()))?;
     let (ctx, limits) = (&users.ctx, &users.ctx.limits);
     let (uid, generation) = (user.uid().unwrap_or_default(), user.metadata.generation);
-    let timers = users.timers().get(&uid).copied();
+    let state = users.states().get(&uid).cloned();
     // A status write triggers the watch. A refused grant is recorded and then taken back, which
     // would loop. A change of the spec, and a deletion, raise the generation.
-    if let Some(timers) = timers.filter(|it| it.generation == generation && it.due > Instant::now())
+    if let Some(state) =
+        state.as_ref().filter(|it| it.generation == generation && it.due > Instant::now())
     {
-        return Ok(Action::requeue(timers.due.saturating_duration_since(Instant::now())));
+        return Ok(Action::requeue(state.due.saturating_duration_since(Instant::now())));
     }
-    let applied_at = timers.and_then(|it| it.applied_at);
+    let (applied_at, mut applied_password) =
+        state.map(|it| (it.applied_at, it.applied_password)).unwrap_or_default();
     let is_recent = applied_at.is_some_and(|at| at.elapsed() < limits.reapply_interval);
     // Boxed: the future is large.
-    let work = Box::pin(reconcile(ctx, user, users.namesakes(user), is_recent));
+    let work =
+        Box::pin(reconcile(ctx, user, users.namesakes(user), is_recent, &mut applied_password));
     let result = tokio::time::timeout(limits.reconcile_timeout, work).await;
     let result = result.unwrap_or(Err(Error::Timeout(limits.reconcile_timeout)));
     let (delay, applied_at) = match result {
@@ -117,7 +123,10 @@ async fn handle(object: Arc<Guarded>, users: Arc<Users>) -> Result<Action, Error
             (limits.requeue_blocked, None)
         }
     };
-    users.remember(uid, Timers { generation, due: Instant::now() + delay, applied_at });
+    users.remember(
+        uid,
+        UserState { generation, due: Instant::now() + delay, applied_at, applied_password },
+    );
     Ok(Action::requeue(delay))
 }
 

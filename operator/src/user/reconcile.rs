@@ -11,8 +11,8 @@ use std::time::Duration;
 use crdb_api::keys;
 use crdb_api::v1alpha1::CrdbUser;
 use crdb_operator_core::user::{
-    self as core, Applied, ClusterAccess, Credential, Login, Observed, Outcome, Plan, Problem,
-    Reason, Update, secret,
+    self as core, Applied, ClusterAccess, Credential, Login, Observed, Outcome, Password, Plan,
+    Problem, Reason, Update, secret,
 };
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -32,11 +32,13 @@ pub(super) struct Reconciled {
 }
 
 /// Reconciles a CrdbUser, whether it is live or deleted. `namesakes` are its possible rivals.
+/// `applied_password` is updated even if a later step fails.
 pub(super) async fn reconcile(
     ctx: &Context,
     cached: &CrdbUser,
     namesakes: Vec<CrdbUser>,
     applied_recently: bool,
+    applied_password: &mut Option<Password>,
 ) -> Result<Reconciled, Error> {
     let is_live = |user: &CrdbUser| user.metadata.deletion_timestamp.is_none();
     let object = UserObject::read(ctx, cached).await?;
@@ -49,8 +51,13 @@ pub(super) async fn reconcile(
             object.set_finalizer(core::wants_finalizer(&object.user)).await?;
         }
         let observed = Box::pin(observe(ctx, &object.user)).await?;
-        let observed = Observed { users: namesakes, applied_recently, ..observed };
-        let called = Box::pin(act(ctx, &mut object, &observed)).await?;
+        let observed = Observed {
+            users: namesakes,
+            applied_recently,
+            applied_password: applied_password.clone(),
+            ..observed
+        };
+        let called = Box::pin(act(ctx, &mut object, &observed, applied_password)).await?;
         let status = object.user.status.clone().unwrap_or_default();
         Ok(Reconciled {
             requeue_after: core::requeue_after(&status, &observed, &ctx.limits),
@@ -72,6 +79,7 @@ async fn act(
     ctx: &Context,
     object: &mut UserObject<'_>,
     observed: &Observed,
+    applied_password: &mut Option<Password>,
 ) -> Result<bool, Error> {
     // 122 bits from the operating system's generator, in characters that no URL has to encode.
     let fresh_password = uuid::Uuid::new_v4().simple().to_string();
@@ -80,7 +88,8 @@ async fn act(
     match plan {
         Plan::Wait(problem) => wait(ctx, object, &problem).await?,
         Plan::Update(update) => {
-            Box::pin(update_user(ctx, object, cluster(), observed, &update)).await?;
+            Box::pin(update_user(ctx, object, cluster(), observed, &update, applied_password))
+                .await?;
             return Ok(update.change.is_some());
         }
         Plan::Drop { must_succeed } => match Box::pin(drop_user(ctx, object, cluster())).await? {
@@ -103,6 +112,7 @@ async fn update_user(
     cluster: &ClusterAccess,
     observed: &Observed,
     update: &Update,
+    applied_password: &mut Option<Password>,
 ) -> Result<(), Error> {
     let user = object.user.clone();
     let mut outcome = Outcome::default();
@@ -123,6 +133,7 @@ async fn update_user(
             Err(error) => Applied::Failed(error),
         });
     }
+    *applied_password = update.password_after(outcome.applied.as_ref(), observed);
     if let Some(login) = update.login_after(outcome.applied.as_ref()) {
         match write_secret(ctx, &user, cluster, observed.stored.own(), login).await? {
             Ok(credential) => outcome.written = Some(credential),

@@ -97,7 +97,7 @@ fn provided(
         SourceSecret::Missing => Err(missing(format!("Secret {name} does not exist"))),
         SourceSecret::NotAllowed => Err(Reason::PasswordNotAllowed.with(format!(
             "Secret {name} does not allow this CrdbUser to read it. Its owner can run: kubectl \
-             annotate secret {name} {}={}",
+             annotate secret {name} {}={} (or add the name to that list, after a comma)",
             keys::ANNOTATION_PASSWORD_FOR,
             user.resource_name(),
         ))),

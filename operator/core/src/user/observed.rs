@@ -3,6 +3,7 @@
 use crdb_api::v1alpha1::{CrdbCluster, CrdbUser};
 use k8s_openapi::api::core::v1::Secret;
 
+use super::credential::Password;
 use crate::observed::{KeyPair, Trust};
 
 /// The observation of a CrdbUser. It has no `Debug`, because it holds Secrets.
@@ -20,6 +21,9 @@ pub struct Observed {
     pub certificate: Option<KeyPair>,
     /// Whether the user was applied so recently that changes made by SQL need not be undone yet.
     pub applied_recently: bool,
+    /// The password that the database last accepted from this process. Others can edit or restore
+    /// the Secret, so that alone does not show it.
+    pub applied_password: Option<Password>,
     /// The time in Unix seconds.
     pub now: i64,
 }

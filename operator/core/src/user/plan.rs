@@ -153,6 +153,11 @@ fn plan_update(
     let stored = credential::stored(user, observed);
     let is_login_applied = is_managed
         && match (&login, &stored) {
+            (_, Some(Credential::Password(stored)))
+                if observed.applied_password.as_ref().is_some_and(|it| it != stored) =>
+            {
+                false
+            }
             (Ok(Login::Known(declared)), Some(stored)) => declared == stored,
             (Ok(Login::Issue(_)), Some(Credential::Certificate(_))) => true,
             _ => false,

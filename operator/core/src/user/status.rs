@@ -7,7 +7,7 @@ use crdb_api::v1alpha1::{CrdbUser, CrdbUserStatus, GrantTarget, PlaintextClients
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::access::Access;
-use super::credential::{Credential, Login};
+use super::credential::{Credential, Login, Password};
 use super::observed::Observed;
 use super::plan::Update;
 use super::problem::{Problem, Reason};
@@ -43,6 +43,21 @@ pub struct Outcome {
 }
 
 impl Update {
+    /// Returns the next [`Observed::applied_password`].
+    pub fn password_after(
+        &self,
+        applied: Option<&Applied>,
+        observed: &Observed,
+    ) -> Option<Password> {
+        match (applied, &self.login) {
+            (Some(Applied::Done(_) | Applied::GrantsRejected(_)), Ok(login)) => match login {
+                Login::Known(Credential::Password(password)) => Some(password.clone()),
+                Login::Known(Credential::Certificate(_)) | Login::Issue(_) => None,
+            },
+            _ => observed.applied_password.clone(),
+        }
+    }
+
     /// Returns the credential for the Secret after the call, or `None` to leave the Secret alone.
     pub fn login_after(&self, applied: Option<&Applied>) -> Option<Login> {
         let is_in_effect = match applied {

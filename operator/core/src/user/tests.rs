@@ -5,6 +5,7 @@
 //! - `no-cluster`, `ca [NAME...] [key=no] [until=SECONDS]` (the first one signs), `rival NAME
 //!   [created=SECONDS] [managed=yes]`, `source JSON [for=NAMES]` (the password Secret), `stored
 //!   missing|foreign` (the user's Secret), `recent yes|no` and `wait SECONDS` set up observations.
+//! - `edit ENTRY TEXT` changes the user's Secret, as `kubectl patch` would.
 //! - `reconcile [exists|failed|rejected|grants-rejected|unwritable] [missing=TEXT]` prints the
 //!   writes, events and changed conditions of a reconcile with that outcome.
 //! - `secret [ENTRY...]` and `status` print what was written.
@@ -120,6 +121,12 @@ impl goldenscript::Runner for Scenario {
                     if is_foreign { StoredSecret::Foreign } else { StoredSecret::Missing };
                 self.observed.certificate = None;
             }
+            ("edit", [entry, text]) => {
+                let mut edited = self.observed.stored.own().ok_or("no Secret")?.clone();
+                let value = ByteString(text.as_bytes().to_vec());
+                edited.data.get_or_insert_default().insert((*entry).to_owned(), value);
+                self.observed.stored = StoredSecret::Own(Box::new(edited));
+            }
             ("recent", [recent]) => self.observed.applied_recently = *recent == "yes",
             ("wait", [seconds]) => self.observed.now += seconds.parse::<i64>()?,
             ("reconcile", words) => return self.reconcile(words.first().copied(), &keys),
@@ -201,6 +208,8 @@ impl Scenario {
             Plan::Wait(problem) => self.status = waiting(&user, &problem, &now, &limits),
             Plan::Update(update) => {
                 let outcome = self.act(&update, result, keys, &mut text)?;
+                self.observed.applied_password =
+                    update.password_after(outcome.applied.as_ref(), &self.observed);
                 self.status =
                     status(&self.user()?, &self.observed, &update, &outcome, &now, &limits);
             }
