@@ -329,7 +329,8 @@ fn manage(cluster: &Cluster, grants: Vec<Grant>, revokes: Vec<Grant>) {
         revokes,
         ..Default::default()
     };
-    block_on(cluster.nodes[0].apply_user(&request, &Actor { user, address })).unwrap();
+    block_on(cluster.nodes.first().expect("a node").apply_user(&request, &Actor { user, address }))
+        .expect("the call succeeds");
 }
 
 /// Returns a grant on the table `t`, or on what contains it.
