@@ -141,6 +141,11 @@ impl Draft {
         self.changes().filter_map(|(_, descriptor)| descriptor)
     }
 
+    /// Whether a written descriptor is new, or differs from the published one in its definition.
+    pub(crate) fn redefines(&self, written: &Descriptor) -> bool {
+        self.origins.get(&written.id()).is_none_or(|it| !written.has_same_definition(it))
+    }
+
     /// Lists the ids of the descriptors that the draft removes.
     pub(crate) fn removed(&self) -> impl Iterator<Item = u64> {
         self.changes().filter(|(_, descriptor)| descriptor.is_none()).map(|(id, _)| id)

@@ -40,9 +40,15 @@ impl SchemaTxn {
         Ok(value)
     }
 
+    /// Finds a table whose change the transaction has started. If it has changed only privileges,
+    /// the table's state is that of another session's online change.
     fn unfinished_table(&self) -> Option<Arc<TableDesc>> {
-        self.state.lock().staged().draft.written().find_map(|descriptor| match descriptor {
-            Descriptor::Table(table) if is_unfinished(table) => Some(Arc::clone(table)),
+        let state = self.state.lock();
+        let draft = &state.staged().draft;
+        draft.written().find_map(|descriptor| match descriptor {
+            Descriptor::Table(table) if is_unfinished(table) && draft.redefines(descriptor) => {
+                Some(Arc::clone(table))
+            }
             _ => None,
         })
     }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_sql::{Session, SessionArgs};
+use futures::FutureExt as _;
 
 use crate::access::{cluster, code, must};
-use crate::harness::{Cluster, block_on};
+use crate::harness::{Cluster, block_on, poll_for, rows};
 
 #[test]
 fn a_revocation_waits_for_no_transaction_of_its_target() {
@@ -337,5 +338,34 @@ fn a_new_relation_does_not_commit_a_default_privilege_that_was_revoked_meanwhile
         must(&mut other, &format!("SET autocommit_before_ddl = off; BEGIN; CREATE {create}"));
         must(&mut root, &format!("ALTER DEFAULT PRIVILEGES {change}"));
         assert_eq!(code(&mut other, "COMMIT"), ending, "{create}, then {change}");
+    }
+}
+
+#[test]
+fn a_revocation_in_a_transaction_neither_awaits_nor_disturbs_an_online_change() {
+    for (change, query, expected) in [
+        ("TRUNCATE t", "SELECT count(*) FROM t", "0"),
+        ("CREATE INDEX i ON t (k DESC)", "SELECT count(*) FROM t@i", "2"),
+        ("ALTER TABLE t ALTER k TYPE TEXT", "SELECT max(k || 'x') FROM t", "2x"),
+    ] {
+        for commits_first in [true, false] {
+            let (cluster, mut root) = cluster();
+            let [mut writer, mut changer] = [1, 0].map(|it| cluster.session(it));
+            must(&mut writer, "BEGIN; INSERT INTO t VALUES (2)");
+            let mut changing = rows(&mut changer, change).boxed();
+            assert!(poll_for(&mut changing, 200).is_none(), "{change}");
+            must(&mut root, "SET autocommit_before_ddl = off; SET lock_timeout = 1; BEGIN");
+            must(&mut root, "REVOKE SELECT ON t FROM readers; CREATE TABLE u ()");
+            if commits_first {
+                must(&mut root, "COMMIT");
+            }
+            must(&mut writer, "COMMIT");
+            block_on(changing);
+            if !commits_first {
+                must(&mut root, "COMMIT");
+            }
+            assert_eq!(must(&mut root, query), [expected], "{change}");
+            assert_eq!(code(&mut cluster.login(1, "alice", ""), "TABLE t"), "42501", "{change}");
+        }
     }
 }
