@@ -89,7 +89,8 @@ impl Staged {
             return Err(retry_error("a role has become an admin since the change of roles"));
         }
         self.draft.rebase(base);
-        self.draft.merge_conflict().map_or(Ok(()), |conflict| Err(retry_error(&conflict)))
+        let conflict = self.draft.merge_conflict().or_else(|| self.draft.listing_conflict(base));
+        conflict.map_or(Ok(()), |conflict| Err(retry_error(&conflict)))
     }
 
     /// Records the changes that `kept` lacks. The transaction's statements may have used them.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crdb_keys::{Key, layout};
 use crdb_value::Result;
 
-use super::inherited::InheritedGrants;
+use super::inherited::{InheritedGrants, ListedRelations};
 use super::lock::LockMode;
 use super::merge::Versions;
 use super::{CatalogData, DescState, Descriptor, TableDesc};
@@ -24,6 +24,8 @@ pub(crate) struct Draft {
     origins: BTreeMap<u64, Descriptor>,
     /// The published default privileges that each new relation of a transaction has received.
     inherited: BTreeMap<u64, InheritedGrants>,
+    /// The relations that a transaction's first statement on all relations has seen.
+    listed: Option<ListedRelations>,
     /// The name of an object whose change could not be merged with a published one.
     unmerged: Option<String>,
 }
@@ -119,6 +121,23 @@ impl Draft {
                 self.unmerged = Some(relation.name().map_or("", |(_, name)| name).to_owned());
             }
         }
+    }
+
+    /// Records that a statement has changed the privileges of all relations that `base` has in a
+    /// schema or database.
+    pub(crate) fn record_listing(&mut self, base: &CatalogData) {
+        self.listed.get_or_insert_with(|| ListedRelations::of(base));
+    }
+
+    /// Describes a relation of `base` that neither such a statement nor the draft's default
+    /// privileges have reached.
+    pub(crate) fn listing_conflict(&self, base: &CatalogData) -> Option<String> {
+        let listed = self.listed.as_ref()?;
+        let name = self.written().find_map(|descriptor| match descriptor {
+            Descriptor::Database(own) => listed.missed(own, base),
+            _ => None,
+        })?;
+        Some(format!("\"{name}\" was created meanwhile, with the previous default privileges"))
     }
 
     /// Adds later writes, which were computed from this draft on top of `base`.

@@ -369,3 +369,34 @@ fn a_revocation_in_a_transaction_neither_awaits_nor_disturbs_an_online_change() 
         }
     }
 }
+
+#[test]
+fn a_change_of_all_present_and_future_relations_does_not_commit_if_it_has_missed_one() {
+    let present = "REVOKE SELECT ON ALL TABLES IN SCHEMA public FROM bob";
+    let future = "ALTER DEFAULT PRIVILEGES REVOKE SELECT ON TABLES FROM bob";
+    let both = &*format!("{future}; {present}");
+    let grants = "GRANT USAGE ON ALL SEQUENCES IN SCHEMA public TO bob;
+        ALTER DEFAULT PRIVILEGES GRANT USAGE ON SEQUENCES TO bob";
+    let undone = &*format!("SAVEPOINT s; {present}; ROLLBACK TO s");
+    // The transaction's statements before and after another session's CREATE.
+    for (before, create, after, ending) in [
+        (both, "TABLE u ()", "", "40001"),
+        (both, "TABLE u (); ALTER TABLE u OWNER TO alice", "", "40001"),
+        (present, "VIEW u AS SELECT 1 AS k", future, "40001"),
+        ("DROP OWNED BY bob", "TABLE u ()", "", "40001"),
+        (grants, "SEQUENCE u", "", "40001"),
+        (future, "TABLE u ()", present, "ok"),
+        (present, "TABLE u ()", "", "ok"),
+        (undone, "TABLE u ()", future, "ok"),
+        (both, "SEQUENCE u", "", "ok"),
+        (both, "TEMP TABLE u ()", "", "ok"),
+    ] {
+        let (cluster, mut root) = cluster();
+        must(&mut root, "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO bob");
+        let mut other = cluster.session(1);
+        must(&mut other, &format!("SET autocommit_before_ddl = off; BEGIN; {before}"));
+        must(&mut root, &format!("CREATE {create}"));
+        must(&mut other, after);
+        assert_eq!(code(&mut other, "COMMIT"), ending, "{before}, {create}, {after}");
+    }
+}

@@ -46,6 +46,16 @@ pub(crate) fn resolve_role(
     }
 }
 
+/// Whether a statement changes the privileges of all relations in a schema or database.
+fn lists_relations(statement: &AccessStatement) -> bool {
+    match statement {
+        AccessStatement::Privileges(_, target) | AccessStatement::ColumnPrivileges(_, target) => {
+            matches!(target, GrantTarget::AllTables(_) | GrantTarget::AllSequences(_))
+        }
+        other => matches!(other, AccessStatement::DropOwned { .. }),
+    }
+}
+
 impl SqlNode {
     /// Runs a statement, and returns its notices. `options` are the evaluated ones of a CREATE ROLE
     /// or ALTER ROLE. For DROP OWNED it only revokes privileges.
@@ -57,8 +67,12 @@ impl SqlNode {
         event: &AuditEvent,
     ) -> Result<Vec<AccessNotice>> {
         let env = &info.env;
+        let listing_txn = info.schema_txn().filter(|_| lists_relations(statement));
         let outcome = self
             .change_access(Some(info), event, &|snapshot| Ok(info.rights_at(snapshot)), &|edits| {
+                if let Some(txn) = &listing_txn {
+                    txn.state.lock().edit().draft.record_listing(edits.snapshot.published());
+                }
                 StatementEdits { env, edits }.run(statement, options)
             })
             .await?;
