@@ -263,6 +263,7 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
             grant(GrantTarget::AllTables, "insert", "defaultdb"),
             grant(GrantTarget::Database, "ALL", "gone"),
             grant(GrantTarget::System, "VIEWJOB", ""),
+            grant(GrantTarget::AllTables, "select", "system"),
         ],
         ..ApplyUserRequest::default()
     };
@@ -271,7 +272,7 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
         applied.map(|it| (it.changed, it.missing.len())).map_err(|error| error.code.0)
     };
     assert_eq!(apply(&request, "bob"), Err("42501"));
-    assert_eq!([apply(&request, "node"), apply(&request, "root")], [Ok((true, 2)), Ok((false, 2))]);
+    assert_eq!([apply(&request, "node"), apply(&request, "root")], [Ok((true, 3)), Ok((false, 3))]);
     must(&mut root, "CREATE TABLE later (k INT)");
     let mut user = cluster.login(1, name, "");
     must(&mut user, "SELECT k FROM t; INSERT INTO t VALUES (2); INSERT INTO later VALUES (1)");
@@ -280,7 +281,7 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
     misspelled.revokes[0].privileges.extend(["FLY", "CONNECT"].map(str::to_owned));
     misspelled.revokes.push(grant(GrantTarget::System, "FLY", ""));
     misspelled.revoke_roles.push("public".to_owned());
-    assert_eq!(apply(&misspelled, "root"), Ok((true, 1)));
+    assert_eq!(apply(&misspelled, "root"), Ok((true, 2)));
     misspelled.revokes[0].privileges.clear();
     assert_eq!(apply(&misspelled, "root"), Err("22023"));
     assert!(block_on(node.apply_user(&request, &actor("root"))).is_ok_and(|it| !it.changed));
@@ -289,7 +290,7 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
         |name: &str, adopt| ApplyUserRequest { name: name.to_owned(), adopt, ..request.clone() };
     assert_eq!(apply(&other("bob", false), "root"), Err("42710"));
     must(&mut root, "ALTER USER bob VALID UNTIL '2020-01-01'");
-    assert_eq!(apply(&other("bob", true), "root"), Ok((true, 1)));
+    assert_eq!(apply(&other("bob", true), "root"), Ok((true, 2)));
     assert_eq!(node.login("bob").unwrap().valid_until, None);
     assert_eq!(apply(&other("root", true), "root"), Err("42939"));
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crdb_api::conditions::{self, State, condition, set_condition};
-use crdb_api::v1alpha1::{CrdbUser, CrdbUserStatus, GrantTarget, PlaintextClients};
+use crdb_api::v1alpha1::{CrdbUser, CrdbUserStatus, PlaintextClients};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::access::Access;
@@ -141,7 +141,7 @@ pub fn status(
         Some(Applied::GrantsRejected(why)) => {
             Some(Reason::Rejected.with(format!("no role or privilege was granted: {why}")))
         }
-        _ => failure.clone().or_else(|| ineffective_grant(user)),
+        _ => failure.clone(),
     };
     let secret_error = outcome.secret_error.as_ref().map(|error| {
         Reason::ReconcileError.with(format!("cannot write Secret {}: {error}", user.secret_name()))
@@ -158,18 +158,6 @@ pub fn status(
         state(privileges, Reason::Applied.with("")),
     ];
     with_conditions(user, status, all, now, limits)
-}
-
-/// Returns the problem of a grant on all system tables. They are virtual, so the database applies
-/// it to an empty set of tables, and reports success.
-fn ineffective_grant(user: &CrdbUser) -> Option<Problem> {
-    let mut grants = user.spec.grants.iter().filter(|it| it.target == GrantTarget::AllTables);
-    grants.any(|it| it.database.as_deref() == Some("system")).then(|| {
-        Reason::ObjectMissing.with(
-            "the database system has no tables that take grants: grant VIEWSYSTEMTABLE with the \
-             target System instead",
-        )
-    })
 }
 
 fn failure(user: &CrdbUser, applied: &Applied) -> Option<Problem> {

@@ -279,6 +279,13 @@ fn apply_grant(
     };
     let privileges = keywords(grant, Privilege::find)?;
     kind.mask(&privileges).map_err(|error| invalid(error.message.clone()))?;
+    // Its tables are virtual, so the grant would apply to an empty set.
+    if action.is_grant() && grant.database == SYSTEM && matches!(target, GrantTarget::AllTables(_))
+    {
+        let message = "the database system has no tables that take grants: grant VIEWSYSTEMTABLE \
+                       with the target System instead";
+        return Ok(Some(message.to_owned()));
+    }
     // The names of a grant are fully qualified.
     let (snapshot, path) = (edits.snapshot, SearchPath::default());
     let objects = match grant_objects(snapshot, &path, &target) {
