@@ -410,7 +410,7 @@ pub(crate) struct DefaultGrant {
 impl DefaultGrant {
     pub(crate) const ALL_SCHEMAS: u64 = 0;
 
-    fn applies_to(&self, (database, schema): (u64, u64)) -> bool {
+    pub(super) fn applies_to(&self, (database, schema): (u64, u64)) -> bool {
         [Self::ALL_SCHEMAS, schema].contains(&self.scope.unwrap_or(database))
     }
 }

@@ -25,7 +25,7 @@ pub(crate) struct Draft {
     /// The published default privileges that each new relation of a transaction has received.
     inherited: BTreeMap<u64, InheritedGrants>,
     /// The relations that a transaction's first statement on all relations has seen.
-    listed: Option<ListedRelations>,
+    listed: Option<Arc<ListedRelations>>,
     /// The name of an object whose change could not be merged with a published one.
     unmerged: Option<String>,
 }
@@ -126,16 +126,16 @@ impl Draft {
     /// Records that a statement has changed the privileges of all relations that `base` has in a
     /// schema or database.
     pub(crate) fn record_listing(&mut self, base: &CatalogData) {
-        self.listed.get_or_insert_with(|| ListedRelations::of(base));
+        self.listed.get_or_insert_with(|| Arc::new(ListedRelations::of(base)));
     }
 
     /// Describes a relation of `base` that neither such a statement nor the draft's default
     /// privileges have reached.
     pub(crate) fn listing_conflict(&self, base: &CatalogData) -> Option<String> {
         let listed = self.listed.as_ref()?;
-        let name = self.written().find_map(|descriptor| match descriptor {
-            Descriptor::Database(own) => listed.missed(own, base),
-            _ => None,
+        let name = base.databases().find_map(|it| match self.descriptors.get(&it.id) {
+            Some((Some(Descriptor::Database(own)), _)) => listed.missed(own, base),
+            _ => listed.missed(it, base),
         })?;
         Some(format!("\"{name}\" was created meanwhile, with the previous default privileges"))
     }

@@ -3,37 +3,52 @@
 //! A revocation from all present and future tables misses a relation that is created while either
 //! is uncommitted. So whichever of the two would commit last fails.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::acl::{Acl, ObjectKind};
+use super::acl::{Acl, DefaultGrant, ObjectKind};
 use super::{CatalogData, DatabaseDesc, Descriptor, Object};
 
-/// The ids of the published relations when a transaction changed the privileges of all relations
+/// The published relations at the time when a transaction changed the privileges of all relations
 /// in a schema or database.
-#[derive(Clone, Debug)]
-pub(super) struct ListedRelations(Arc<BTreeSet<u64>>);
+#[derive(Debug)]
+pub(super) struct ListedRelations {
+    ids: BTreeSet<u64>,
+    /// The published default privileges of each database at that time.
+    defaults: BTreeMap<u64, Vec<DefaultGrant>>,
+}
 
 impl ListedRelations {
     pub(super) fn of(base: &CatalogData) -> Self {
-        Self(Arc::new(base.descriptors().filter(|it| it.is_relation()).map(|it| it.id()).collect()))
+        Self {
+            ids: base.descriptors().filter(Descriptor::is_relation).map(|it| it.id()).collect(),
+            defaults: base
+                .databases()
+                .map(|it| (it.id, it.access.default_grants.clone()))
+                .collect(),
+        }
     }
 
-    /// Names a later relation of `base` that the unpublished default privileges of `own` affect.
-    pub(super) fn missed<'a>(&self, own: &DatabaseDesc, base: &'a CatalogData) -> Option<&'a str> {
-        let (new, old) = (&own.access, &base.database_by_id(own.id)?.access);
-        if new.default_grants == old.default_grants {
+    /// Names a later relation of `base` that may have received other default privileges than
+    /// `database` has now.
+    pub(super) fn missed<'a>(
+        &self,
+        database: &DatabaseDesc,
+        base: &'a CatalogData,
+    ) -> Option<&'a str> {
+        let (old, new) = (self.defaults.get(&database.id)?, &database.access.default_grants);
+        if old == new {
             return None;
         }
-        let is_later = |it: &Object| matches!(it, Object::Relation(id) if !self.0.contains(id));
-        let later = base.objects(own.id).filter(is_later).filter_map(|it| base.object(it));
+        let changed = old.iter().chain(new).filter(|it| !(old.contains(it) && new.contains(it)));
+        let is_later = |it: &Object| matches!(it, Object::Relation(id) if !self.ids.contains(id));
+        let later = base.objects(database.id).filter(is_later).filter_map(|it| base.object(it));
         let missed = later.filter(|it| !base.is_temporary(it.schema)).find(|it| {
-            let [new_acl, old_acl] =
-                [new, old].map(|by| by.new_acl((own.id, it.schema), it.kind, it.acl.owner()));
             // The relation may have had another owner or schema at its creation.
-            let mut changed =
-                old.default_grants.iter().filter(|it| !new.default_grants.contains(it));
-            new_acl != old_acl || changed.any(|grant| it.acl.grants_to(grant.grantee))
+            changed.clone().any(|grant| {
+                grant.on_sequences == (it.kind == ObjectKind::Sequence)
+                    && (grant.applies_to((it.database, it.schema))
+                        || it.acl.grants_to(grant.grantee))
+            })
         });
         missed.map(|it| it.name)
     }

@@ -384,7 +384,8 @@ fn a_change_of_all_present_and_future_relations_does_not_commit_if_it_has_missed
         (both, "TABLE u (); ALTER TABLE u OWNER TO alice", "", "40001"),
         (present, "VIEW u AS SELECT 1 AS k", future, "40001"),
         ("DROP OWNED BY bob", "TABLE u ()", "", "40001"),
-        (grants, "SEQUENCE u", "", "40001"),
+        (grants, "SEQUENCE u; ALTER SEQUENCE u OWNER TO alice", "", "40001"),
+        (both, &*format!("TABLE u (); {future}"), "", "40001"),
         (future, "TABLE u ()", present, "ok"),
         (present, "TABLE u ()", "", "ok"),
         (undone, "TABLE u ()", future, "ok"),
@@ -396,7 +397,9 @@ fn a_change_of_all_present_and_future_relations_does_not_commit_if_it_has_missed
         let mut other = cluster.session(1);
         must(&mut other, &format!("SET autocommit_before_ddl = off; BEGIN; {before}"));
         must(&mut root, &format!("CREATE {create}"));
-        must(&mut other, after);
+        if !after.is_empty() {
+            must(&mut other, after);
+        }
         assert_eq!(code(&mut other, "COMMIT"), ending, "{before}, {create}, {after}");
     }
 }
