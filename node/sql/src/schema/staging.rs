@@ -136,6 +136,9 @@ impl SchemaTxn {
             self.node.process_rows_in(loan, &catalog, table).await?;
         }
         self.apply(loan, |snapshot, _| {
+            // Its privileges may have changed during the pass over its rows.
+            let table = snapshot.table_by_id(table.id);
+            let table = table.ok_or_else(|| SqlError::internal("a locked table does not exist"))?;
             let (mut change, mut new) = (Change::new(snapshot), TableDesc::clone(table));
             match table.state {
                 // The commit takes care of the table's zone configurations.

@@ -8,7 +8,7 @@ use crdb_sql::{Session, SessionArgs};
 use futures::FutureExt as _;
 
 use crate::access::{cluster, code, must};
-use crate::harness::{Cluster, block_on, poll_for, rows};
+use crate::harness::{Cluster, block_on, interleave, poll_for, rows, yield_now};
 
 #[test]
 fn a_revocation_waits_for_no_transaction_of_its_target() {
@@ -401,5 +401,31 @@ fn a_change_of_all_present_and_future_relations_does_not_commit_if_it_has_missed
             must(&mut other, after);
         }
         assert_eq!(code(&mut other, "COMMIT"), ending, "{before}, {create}, {after}");
+    }
+}
+
+#[test]
+fn no_schema_change_undoes_a_revocation_that_is_published_during_it() {
+    for change in [
+        "CREATE INDEX ON t (k DESC)",
+        "ALTER TABLE t ADD CHECK (k > 0)",
+        "ALTER TABLE t ALTER k TYPE TEXT",
+        "ALTER TABLE t ADD n SERIAL",
+        "TRUNCATE t",
+    ] {
+        let staged = format!("SET autocommit_before_ddl = off; BEGIN; {change}; COMMIT");
+        for (script, seed) in (0..16).flat_map(|seed| [(change, seed), (&*staged, seed)]) {
+            let (cluster, mut root) = cluster();
+            let mut other = cluster.session(1);
+            let revoke = async {
+                for _ in 0..seed * 6 {
+                    yield_now().await;
+                }
+                rows(&mut root, "REVOKE SELECT ON t FROM readers").await;
+            };
+            interleave(seed, vec![rows(&mut other, script).map(drop).boxed(), revoke.boxed()]);
+            let read = code(&mut cluster.login(1, "alice", ""), "TABLE t");
+            assert_eq!(read, "42501", "seed {seed}: {script}");
+        }
     }
 }
