@@ -106,6 +106,7 @@ impl Draft {
                 (Some(own), Some(published)) => {
                     let all = Versions { origin: &origin, own: &*own, published };
                     *own = all.merge_descriptors(&mut conflicts);
+                    conflicts |= self.collides_with_change(&origin, published);
                 }
                 (None, Some(published)) => conflicts = !published.has_same_owner(&origin),
                 (Some(_), None) => conflicts = self.descriptors.remove(&id).is_some(),
@@ -121,6 +122,50 @@ impl Draft {
                 self.unmerged = Some(relation.name().map_or("", |(_, name)| name).to_owned());
             }
         }
+        if let Some(name) = self.role_in_cycle(base).or_else(|| self.unmoved_sequence(base)) {
+            self.unmerged = Some(name);
+        }
+    }
+
+    /// Whether a published change of a merged descriptor has added a reference to an object that
+    /// the draft removes, or has taken the name of another object of the draft.
+    fn collides_with_change(&self, origin: &Descriptor, published: &Descriptor) -> bool {
+        let is_removed = |id: &u64| self.descriptors.get(id).is_some_and(|(it, _)| it.is_none());
+        let (before, after, name) = (origin.references(), published.references(), published.name());
+        after.difference(&before).any(is_removed)
+            || name != origin.name()
+                && self.written().any(|it| it.id() != published.id() && it.name() == name)
+    }
+
+    /// Names a role that the memberships of the draft and of `base` make a member of itself.
+    fn role_in_cycle(&self, base: &CatalogData) -> Option<String> {
+        let written = Vec::from_iter(self.written().filter_map(|descriptor| match descriptor {
+            Descriptor::Role(role) => Some(role),
+            _ => None,
+        }));
+        if written.is_empty() {
+            return None;
+        }
+        let mut roles = base.roles.clone();
+        written.iter().for_each(|role| roles.insert(Arc::clone(role)));
+        let found = written.into_iter().find(|role| {
+            role.member_of.keys().any(|parent| roles.inherited(*parent).contains(&role.id))
+        });
+        found.map(|role| role.name.clone())
+    }
+
+    /// Names a sequence that a table has gained in `base` since the draft changed its owner.
+    fn unmoved_sequence(&self, base: &CatalogData) -> Option<String> {
+        let mut others =
+            base.sequences.values().filter(|it| !self.descriptors.contains_key(&it.id));
+        let found = others.find(|sequence| {
+            let table = sequence.owner.and_then(|it| self.descriptors.get(&it.table));
+            let Some((Some(Descriptor::Table(own)), _)) = table else { return false };
+            let owner = sequence.acl().owner();
+            own.acl.owner() != owner
+                && base.table_by_id(own.id).is_some_and(|it| it.acl.owner() == owner)
+        });
+        found.map(|sequence| sequence.name.clone())
     }
 
     /// Records that a statement has changed the privileges of all relations that `base` has in a

@@ -429,3 +429,23 @@ fn no_schema_change_undoes_a_revocation_that_is_published_during_it() {
         }
     }
 }
+
+#[test]
+fn changes_that_are_valid_only_apart_do_not_both_commit() {
+    for (own, published) in [
+        ("GRANT SELECT ON t TO bob; DROP SCHEMA s", "ALTER TABLE t SET SCHEMA s"),
+        ("GRANT SELECT ON t TO bob; CREATE TABLE u ()", "ALTER TABLE t RENAME TO u"),
+        ("COMMENT ON TABLE t IS 'x'; DROP ROLE bob", "GRANT SELECT ON t TO bob"),
+        ("GRANT SELECT ON t TO alice; DROP ROLE bob", "CREATE POLICY p ON t TO bob USING (true)"),
+        ("ALTER ROLE alice NOLOGIN; DROP ROLE bob", "GRANT bob TO alice"),
+        ("GRANT alice TO bob", "GRANT bob TO readers"),
+        ("ALTER TABLE t OWNER TO bob", "ALTER TABLE t ADD n INT GENERATED ALWAYS AS IDENTITY"),
+    ] {
+        let (cluster, mut root) = cluster();
+        must(&mut root, "CREATE SCHEMA s");
+        let mut other = cluster.session(1);
+        must(&mut other, &format!("SET autocommit_before_ddl = off; BEGIN; {own}"));
+        must(&mut root, published);
+        assert_eq!(code(&mut other, "COMMIT"), "40001", "{own}, then {published}");
+    }
+}
