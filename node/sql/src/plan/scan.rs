@@ -171,6 +171,8 @@ impl Scan {
     /// Adds the conditions of policies to a new scan.
     pub(crate) fn restrict(&mut self, conditions: Vec<Expr>) {
         self.policy = Some(conditions.as_slice().into());
+        // SKIP LOCKED checks them again on the locked row, also those that an index has consumed.
+        conditions.iter().for_each(|it| self.need_columns_of(it));
         self.add_conditions(conditions);
     }
 
@@ -195,9 +197,13 @@ impl Scan {
             let guards = Vec::from_iter(guards);
             conditions.splice(0..0, guards);
         }
+        conditions.iter().for_each(|it| self.need_columns_of(it));
         self.filter = Expr::all_of(conditions);
+    }
+
+    fn need_columns_of(&mut self, condition: &Expr) {
         let mut columns = Vec::new();
-        self.filter.iter().for_each(|filter| filter.columns(&mut columns));
+        condition.columns(&mut columns);
         for column in columns {
             if let Some(needed) = self.needed.get_mut(column) {
                 *needed = true;

@@ -27,6 +27,7 @@ mod interrupted_changes;
 mod jobs;
 mod late_writes;
 mod limits;
+mod locking_policies;
 mod lookups;
 mod mutable_expressions;
 mod online_changes;

@@ -528,8 +528,14 @@ impl<'p> ScanOp<'p> {
         while rows.len() < wanted && !passing.is_empty() {
             let most = self.lookups.next(ctx.limits).min(wanted - rows.len());
             let (chunk, behind) = passing.split_at(most.min(passing.len()));
-            let Some(found) = self.look_up(ctx, chunk).await? else { continue };
+            let Some(mut found) = self.look_up(ctx, chunk).await? else { continue };
             passing = behind;
+            // A locked row may be newer than its entry, and the filter must not see a hidden one.
+            if self.index_join.is_some() {
+                for condition in self.scan.policy.as_deref().unwrap_or_default() {
+                    retain_matching(ctx, &mut found, condition).await?;
+                }
+            }
             for row in found {
                 if self.passes_filter(ctx, &row)? {
                     rows.push(row);

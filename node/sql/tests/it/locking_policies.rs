@@ -1,0 +1,44 @@
+//! Locking reads under a policy whose condition an index consumes.
+
+use futures::FutureExt as _;
+
+use crate::access::{cluster, must};
+use crate::harness::{interleave, rows};
+
+#[test]
+fn skip_locked_returns_the_rows_that_the_policy_allows() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE TABLE q (tenant INT, id INT, state INT, body TEXT, PRIMARY KEY (tenant, id));
+         CREATE INDEX i ON q (tenant, state); INSERT INTO q VALUES (1, 1, 0, 'x'), (2, 1, 0, 'y');
+         GRANT ALL ON q TO bob; ALTER TABLE q ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY s ON q FOR SELECT USING (true);
+         CREATE POLICY u ON q FOR UPDATE USING (tenant = 1)",
+    );
+    let query = "SELECT body FROM q@i WHERE state = 0 FOR UPDATE SKIP LOCKED";
+    assert_eq!(must(&mut cluster.login(1, "bob", ""), query), ["x"]);
+}
+
+#[test]
+fn no_condition_sees_a_row_that_was_hidden_before_it_was_locked() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE TABLE q (id INT PRIMARY KEY, tenant INT, body TEXT); CREATE INDEX i ON q (tenant);
+         GRANT ALL ON q TO bob; ALTER TABLE q ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY s ON q FOR SELECT USING (tenant = 1);
+         CREATE POLICY u ON q FOR UPDATE USING (true)",
+    );
+    let mut bob = cluster.login(1, "bob", "");
+    for seed in 0..100 {
+        println!("seed {seed}");
+        must(&mut root, "UPSERT INTO q VALUES (1, 1, '1')");
+        let read = async {
+            let query = "SELECT body FROM q@i WHERE body::INT > 0 FOR UPDATE SKIP LOCKED";
+            assert!(rows(&mut bob, query).await.iter().all(|it| it == "1"));
+        };
+        let hide = rows(&mut root, "UPDATE q SET tenant = 2, body = 'secret'").map(drop);
+        interleave(seed, vec![read.boxed(), hide.boxed()]);
+    }
+}
