@@ -16,7 +16,7 @@ use crate::catalog::role::Audited;
 use crate::catalog::{CatalogData, Object};
 use crate::context::SessionEffects;
 use crate::node::SqlNode;
-use crate::plan::PlanTables;
+use crate::plan::{PlanTables, Prepared};
 
 /// The record of a running schema change. If the change is interrupted, dropping this writes it.
 pub(super) struct DdlEvent {
@@ -191,7 +191,21 @@ impl Session {
         }
     }
 
-    fn record_accesses(&mut self, planned: &CatalogData, all: impl Iterator<Item = (u64, Mask)>) {
+    /// Like [`Self::audit_shown_row`], for the tables that a statement writes.
+    pub(super) fn audit_failed_plan(&mut self, error: &SqlError, prepared: &Prepared) {
+        let plan = prepared.plan();
+        self.audit_shown_row(
+            error,
+            plan.tables.uses.iter().filter(|it| it.writes).map(|it| it.table),
+        );
+    }
+
+    /// Records those of `all` relations and privileges that are audited, once for a statement.
+    pub(super) fn record_accesses(
+        &mut self,
+        planned: &CatalogData,
+        all: impl Iterator<Item = (u64, Mask)>,
+    ) {
         let current = self.rights_catalog.as_deref().unwrap_or(planned);
         let table = |id| current.table_by_id(id).or_else(|| planned.table_by_id(id));
         let published = self.audit.published.as_deref();

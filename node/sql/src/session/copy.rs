@@ -219,6 +219,11 @@ impl Session {
         if columns.is_empty() {
             return Err(SqlError::unsupported("COPY into a table without columns"));
         }
+        // The COPY may end before its first INSERT.
+        let ids = columns.iter().map(|it| it.id).collect();
+        let allowed = self.info.env.rights.check_columns(table.id, INSERT, &ids);
+        allowed.inspect_err(|error| self.audit_refusal(error))?;
+        self.record_accesses(&snapshot, [(table.id, INSERT), (table.id, 0)].into_iter());
         let names: Vec<String> =
             columns.iter().map(|it| crdb_value::names::quote_ident(&it.name)).collect();
         let insert =

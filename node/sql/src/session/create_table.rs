@@ -130,7 +130,8 @@ impl Session {
         self.open_transaction()?.reclaim_kv();
         let table = catalog.full_name(name.schema, &name.name);
         let insert = self.plan_part(creation, insert_into(table, source.query.clone())).await?;
-        let filled = self.run_in_transaction(&insert, params.values, cancel, usize::MAX).await?;
+        let filled = self.run_in_transaction(&insert, params.values, cancel, usize::MAX).await;
+        let filled = filled.inspect_err(|error| self.audit_failed_plan(error, &insert))?;
         let tag = filled.into_complete()?.tag.replace("INSERT 0", "SELECT");
         // The INSERT may have waited for a change of its sources.
         if !sources.is_subset(&self.used_columns(&insert)) {

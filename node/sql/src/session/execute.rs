@@ -177,11 +177,7 @@ impl Session {
         let Request { prepared, params, cancel, .. } = request;
         if !matches!(prepared.plan().statement, StatementPlan::Utility) {
             let ran = self.run_planned(request).await;
-            return ran.inspect_err(|error| {
-                let plan = prepared.plan();
-                let written = plan.tables.uses.iter().filter(|it| it.writes);
-                self.audit_shown_row(error, written.map(|it| it.table));
-            });
+            return ran.inspect_err(|error| self.audit_failed_plan(error, prepared));
         }
         if !request.last && self.txn.is_none() && self.joins_transaction(&prepared.parsed.statement)
         {

@@ -94,7 +94,8 @@ impl Session {
         let columns = prepared.columns.clone().unwrap_or_default();
         let all = usize::MAX;
         let result = Box::pin(self.run_autocommit(&prepared, params.values, cancel, None, all))
-            .await?
+            .await
+            .inspect_err(|error| self.audit_failed_plan(error, &prepared))?
             .into_complete()?;
         Ok((columns, result.rows))
     }

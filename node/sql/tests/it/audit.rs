@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sql::CancelFlag;
+use crdb_sqlfront::ast::Statement;
 use crdb_value::Json;
 use expect_test::expect;
 
@@ -231,4 +232,27 @@ fn a_failed_change_of_a_connection_is_recorded_without_its_secret() {
     let [trail, _] = cluster.audit_log.take().unwrap();
     let last = trail.lines.lines().last().unwrap();
     assert!(last.contains(&format!("\"{code}\"")) && !last.contains("s3cret"), "{last}");
+}
+
+#[test]
+fn a_row_in_the_error_of_a_nested_write_is_a_read() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "ALTER TABLE t AUDIT SET READ");
+    let create = "CREATE TABLE x AS WITH u AS (UPDATE t SET k = NULL RETURNING 1 AS n) TABLE u";
+    assert_eq!(code(&mut root, create), "23502");
+    assert!(records(&cluster).contains("table_access, Objects: [defaultdb.public.t]"));
+}
+
+#[test]
+fn a_copy_is_checked_and_recorded_before_its_first_row() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "ALTER TABLE t ADD v INT; GRANT INSERT (k) ON t TO bob");
+    must(&mut root, "ALTER TABLE t AUDIT SET WRITE");
+    for (column, event) in [("k", "table_access"), ("v", "statement_denied")] {
+        drop(records(&cluster));
+        let parsed = crdb_sqlfront::parse(&format!("COPY t ({column}) FROM STDIN")).unwrap();
+        let Statement::Copy(copy) = &parsed[0].statement else { panic!("not a COPY") };
+        assert_eq!(block_on(cluster.login(1, "bob", "").copy_in(copy)).is_ok(), column == "k");
+        assert!(records(&cluster).contains(event), "{column}");
+    }
 }
