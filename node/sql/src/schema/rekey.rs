@@ -294,8 +294,11 @@ impl SqlNode {
     ) -> Result<Vec<String>> {
         let (notices, _) = self
             .change_catalog(|snapshot, now| {
-                require_rewrite_in_progress(snapshot.table_by_id(old.id), old.rewriting)?;
-                let (change, notices) = swap_change(snapshot, old, new, zoning, now);
+                let current =
+                    require_rewrite_in_progress(snapshot.table_by_id(old.id), old.rewriting)?;
+                // A change of privileges does not wait for an offline table.
+                let new = TableDesc { acl: current.acl.clone(), ..new.clone() };
+                let (change, notices) = swap_change(snapshot, old, &new, zoning, now);
                 Ok(Decision::Publish(change, notices))
             })
             .await?;
