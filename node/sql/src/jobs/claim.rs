@@ -12,10 +12,12 @@ use super::{Claim, JobKind, JobRecord, JobStatus};
 use crate::kv::{Batch, retry_error};
 use crate::node::SqlNode;
 
-/// A write of a job's record that goes with a catalog version.
+/// A conditional write that goes with a catalog version: of a job's record, or of a record that the
+/// job restores.
+#[derive(Clone)]
 pub(crate) struct JobWrite {
     pub(crate) key: Key,
-    /// The bytes that the record must have, or `None` for a new job.
+    /// The bytes that the record must have, or `None` for a new one.
     pub(crate) expected: Option<Bytes>,
     pub(crate) value: Bytes,
 }

@@ -45,7 +45,8 @@ impl SqlNode {
         let may_divide = self.has_version(Version::V0_2).await?;
         let in_one_batch = self.change_catalog(|snapshot, now| {
             let (mut change, record) = decide(snapshot, now)?;
-            if may_divide && change.size() > self.limits.catalog_part_bytes {
+            let records: usize = change.jobs.iter().map(|it| it.key.len() + it.value.len()).sum();
+            if may_divide && change.size() + records > self.limits.catalog_part_bytes {
                 return Ok(Decision::Done(Some(Decided { base: snapshot.data(), change, record })));
             }
             change.jobs.push(self.job_write(job.as_deref(), record, snapshot));
@@ -90,13 +91,9 @@ impl SqlNode {
             Some(job) => job.while_renewing(staging).await??,
             None => staging.await?,
         };
-        let JobWrite { key, expected, value } = self.job_write(job.as_deref(), record, &base);
-        if lock_key(kv, key.clone()).await? != expected {
-            return Err(retry_error("the job has changed"));
-        }
+        self.buffer_job_write(kv, self.job_write(job.as_deref(), record, &base)).await?;
         let mark = self.env.random_u64();
         let version = base.record.successor(mark, change.next_id, change.changed_keys());
-        self.buffer_write(kv, (key, Some(value))).await?;
         self.buffer_write(kv, (layout::catalog_version_key(), Some(version.encode()))).await?;
         // Readers of the catalog would have to wait for a commit with writes in flight.
         kv.flush().await.map_err(txn_error)?;
@@ -129,6 +126,10 @@ impl SqlNode {
                 return Err(retry_error(&format!("session {session} has locked an object")));
             }
         }
+        for write in &change.jobs {
+            self.buffer_job_write(kv, write.clone()).await?;
+            kv.flush().await.map_err(txn_error)?;
+        }
         let mut buffered = 0;
         for write in &change.writes {
             if buffered + write_size(write) > self.limits.catalog_part_bytes {
@@ -140,6 +141,13 @@ impl SqlNode {
         }
         kv.flush().await.map_err(txn_error)?;
         Ok(decided)
+    }
+
+    async fn buffer_job_write(&self, kv: &mut Txn, write: JobWrite) -> Result<()> {
+        if lock_key(kv, write.key.clone()).await? != write.expected {
+            return Err(retry_error("the job has changed"));
+        }
+        self.buffer_write(kv, (write.key, Some(write.value))).await
     }
 
     async fn buffer_write(&self, kv: &mut Txn, (key, value): (Key, Option<Bytes>)) -> Result<()> {

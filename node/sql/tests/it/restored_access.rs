@@ -1,7 +1,9 @@
 //! Policies, privileges and the settings of roles after a restore.
 
+use futures::FutureExt as _;
+
 use crate::access::{cluster, code, must};
-use crate::harness::{block_on, run};
+use crate::harness::{block_on, poll_for, rows, run};
 
 #[test]
 fn a_policy_without_its_other_table_passes_no_row_until_it_is_repaired() {
@@ -67,4 +69,31 @@ fn a_restore_names_the_views_that_it_takes_from_their_owners() {
         let warnings = notices.iter().filter(|it| it.message.contains("had another owner"));
         assert_eq!(warnings.count(), expected, "{option}");
     }
+}
+
+#[test]
+fn a_cluster_restore_keeps_a_revocation_on_a_connection_during_its_publication() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE EXTERNAL CONNECTION c AS 'memory://c'; GRANT USAGE ON EXTERNAL CONNECTION c TO alice;
+         GRANT BACKUP ON DATABASE defaultdb TO bob; COMMENT ON DATABASE defaultdb IS 'old';
+         BACKUP INTO 'memory://b'; DROP TABLE t; COMMENT ON DATABASE defaultdb IS NULL;
+         REVOKE USAGE ON EXTERNAL CONNECTION c FROM alice; GRANT USAGE ON EXTERNAL CONNECTION c TO bob",
+    );
+    let [mut holder, mut restorer] = [1, 0].map(|it| cluster.session(it));
+    must(
+        &mut holder,
+        "SET autocommit_before_ddl = off; BEGIN; COMMENT ON DATABASE defaultdb IS 'x'",
+    );
+    let mut restore = rows(&mut restorer, "RESTORE FROM LATEST IN 'memory://b'").boxed();
+    let publishing = "SELECT 1 FROM [SHOW JOBS] WHERE running_status = 'publishing'";
+    while must(&mut root, publishing).is_empty() {
+        assert!(poll_for(&mut restore, 20).is_none());
+    }
+    must(&mut root, "REVOKE USAGE ON EXTERNAL CONNECTION c FROM bob");
+    must(&mut holder, "ROLLBACK");
+    block_on(restore);
+    let backup = "BACKUP DATABASE defaultdb INTO 'external://c'";
+    assert_eq!(code(&mut cluster.login(1, "bob", ""), backup), "42501");
 }

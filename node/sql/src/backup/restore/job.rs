@@ -27,7 +27,7 @@ use super::writer::Attempt;
 use crate::backup::error::backup_error;
 use crate::backup::task::TaskKind;
 use crate::catalog::{CatalogData, Descriptor, Draft};
-use crate::jobs::{ClaimedJob, DroppedKeys, JobStatus};
+use crate::jobs::{ClaimedJob, DroppedKeys, JobStatus, JobWrite};
 use crate::kv::{Batch, retry_error, sql};
 use crate::node::SqlNode;
 use crate::schema::CatalogWait;
@@ -254,11 +254,16 @@ impl SqlNode {
         for record in &plan.records {
             let mut batch = Batch::new();
             batch.get(record.key.clone());
-            let value = match sql(self.kv.send(batch, None, None).await)?.value(0)? {
-                Some(own) => merge_record(record, &own)?,
+            let expected = sql(self.kv.send(batch, None, None).await)?.value(0)?;
+            let value = match &expected {
+                Some(own) => merge_record(record, own)?,
                 None => Some(record.value.clone()),
             };
-            records.extend(value.map(|value| (record.key.clone(), value)));
+            records.extend(value.map(|value| JobWrite {
+                key: record.key.clone(),
+                expected,
+                value,
+            }));
             job.checkpoint().await?;
         }
         set_status(job, "publishing");

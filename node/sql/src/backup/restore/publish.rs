@@ -7,8 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use crdb_keys::{Key, layout};
+use crdb_keys::layout;
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::NamedZone;
 
@@ -21,7 +20,7 @@ use crate::catalog::{
     CatalogData, DatabaseDesc, Descriptor, Draft, ROOT, Reservation, Retained, Snapshot, TableDesc,
     ZoneObject,
 };
-use crate::jobs::JobRecord;
+use crate::jobs::{JobRecord, JobWrite};
 use crate::schema::Change;
 
 /// Reserves the names of the new objects for `job`, and gives their keys their zones.
@@ -139,7 +138,7 @@ pub(super) fn publish(
     (snapshot, now): (&Snapshot, u64),
     (job, reservation): (&JobRecord, u64),
     (plan, planned): (&RestorePlan, &[Descriptor]),
-    records: &[(Key, Bytes)],
+    records: &[JobWrite],
 ) -> Result<Change> {
     check_adopted(snapshot, plan)?;
     let (mut change, mut objects) =
@@ -180,7 +179,7 @@ pub(super) fn publish(
         .writes
         .extend(staged(snapshot, plan).iter().map(|it| (layout::retained_key(it.id), None)));
     change.writes.push((layout::descriptor_key(reservation), None));
-    change.writes.extend(records.iter().cloned().map(|(key, value)| (key, Some(value))));
+    change.jobs.extend_from_slice(records);
     Ok(change)
 }
 
