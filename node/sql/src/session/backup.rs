@@ -250,7 +250,10 @@ impl Session {
                     return Err(Box::pin(self.count_failed_start(error)).await);
                 }
             }
-            JobSpec::Restore(spec) => Box::pin(node.start_restore(id, &user, spec)).await?,
+            JobSpec::Restore(spec) => {
+                let role = self.info.env.rights.role()?;
+                Box::pin(node.start_restore_as(id, (&user, role), spec)).await?;
+            }
         }
         if options.has("detached") {
             self.running_job = None;

@@ -97,3 +97,23 @@ fn a_cluster_restore_keeps_a_revocation_on_a_connection_during_its_publication()
     let backup = "BACKUP DATABASE defaultdb INTO 'external://c'";
     assert_eq!(code(&mut cluster.login(1, "bob", ""), backup), "42501");
 }
+
+#[test]
+fn the_restore_of_a_user_who_is_dropped_meanwhile_does_not_run_as_root() {
+    for polls in (0..24).step_by(2) {
+        let (cluster, mut root) = cluster();
+        must(
+            &mut root,
+            "CREATE EXTERNAL CONNECTION c AS 'memory://c'; BACKUP DATABASE defaultdb INTO 'external://c';
+             GRANT SYSTEM RESTORE, CREATEDB TO readers; GRANT USAGE ON EXTERNAL CONNECTION c TO readers",
+        );
+        let mut alice = cluster.login(1, "alice", "");
+        let sql = "RESTORE DATABASE defaultdb FROM LATEST IN 'external://c' WITH grants, new_db_name = 'd'";
+        let mut restore = run(&mut alice, sql).boxed();
+        let outcome = poll_for(&mut restore, polls).unwrap_or_else(|| {
+            must(&mut root, "DROP USER alice");
+            block_on(restore)
+        });
+        assert_eq!(outcome.unwrap_err().code.0, "42501", "after {polls} polls");
+    }
+}

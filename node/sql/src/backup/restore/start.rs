@@ -22,8 +22,8 @@ use super::spec::{RestoreSpec, RestoreTargets};
 use super::zones::{Locality, Zones, check_localities, final_zones};
 use crate::backup::error::backup_error;
 use crate::backup::spans::SpanSet;
-use crate::catalog::role::ROOT_ROLE;
-use crate::catalog::{CatalogData, Descriptor, Snapshot};
+use crate::catalog::role::{RoleId, undefined_role};
+use crate::catalog::{CatalogData, Descriptor, Need, Object, Rights, Snapshot, denied};
 use crate::jobs::{JobKind, JobRecord};
 use crate::node::SqlNode;
 use crate::schema::Change;
@@ -69,6 +69,19 @@ fn check_options(RestoreSpec { targets, options, .. }: &RestoreSpec) -> Result<(
     Ok(())
 }
 
+/// Checks the rights that depend on `target`, which may have changed while the backup was read.
+fn check_user(target: &Snapshot, user: RoleId, spec: &RestoreSpec) -> Result<()> {
+    if target.roles.by_id(user).is_none() {
+        return Err(denied("the user of the restore was dropped"));
+    }
+    if spec.options.grants && !target.roles.is_admin(user) {
+        return Err(denied("only users with the admin role may restore with the option grants"));
+    }
+    let database = spec.options.into_db.as_ref().and_then(|name| target.database(name));
+    let need = database.map(|it| Need::Owner(Object::Database(it.id)));
+    Rights::of(&target.data(), user).check(need.as_slice())
+}
+
 /// The part of a backup that decides a restore.
 struct Source<'a> {
     spec: &'a RestoreSpec,
@@ -97,6 +110,18 @@ impl SqlNode {
         self: &Arc<Self>,
         job_id: i64,
         user: &str,
+        spec: RestoreSpec,
+    ) -> Result<()> {
+        let role = self.catalog().pin().await?.roles.find(user).map(|it| it.id);
+        let role = role.ok_or_else(|| undefined_role(user))?;
+        Box::pin(self.start_restore_as(job_id, (user, role), spec)).await
+    }
+
+    /// Like [`Self::start_restore`], with the role whose privileges the caller has checked.
+    pub(crate) async fn start_restore_as(
+        self: &Arc<Self>,
+        job_id: i64,
+        (user, role): (&str, RoleId),
         spec: RestoreSpec,
     ) -> Result<()> {
         self.require_version(Version::BACKUPS, "restores").await?;
@@ -129,7 +154,7 @@ impl SqlNode {
         let localities = self.node_localities().await?;
         let created = Box::pin(self.change_catalog_in_parts(None, |snapshot, now| {
             let job = JobRecord::new(job_id, JobKind::Restore, spec.description.clone(), user, now);
-            self.first_version(snapshot, &source, job.of_role(snapshot), &localities)
+            self.first_version(snapshot, &source, job.of_role(snapshot), role, &localities)
         }));
         match created.await {
             // Another call has created the job meanwhile, and so has taken the names.
@@ -144,16 +169,12 @@ impl SqlNode {
         target: &Snapshot,
         source: &Source<'_>,
         mut job: JobRecord,
+        user: RoleId,
         localities: &[Locality],
     ) -> Result<(Change, JobRecord)> {
         let Source { spec, catalog, selection, backup, .. } = source;
         let (mut change, mut notices) = (Change::new(target), selection.notices.clone());
-        // A caller of the admin API that is no role, such as a node, acts as root.
-        let user = target.roles.find(&job.user).map_or(ROOT_ROLE, |it| it.id);
-        if spec.options.grants && !target.roles.is_admin(user) {
-            let message = "only users with the admin role may restore with the option grants";
-            return Err(SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
-        }
+        check_user(target, user, spec)?;
         let assignment = assign((catalog, selection), (target, &mut change), spec, user)?;
         let zones = match spec.options.skip_zone_configs {
             true => Zones::new(),
