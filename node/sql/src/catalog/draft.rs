@@ -104,9 +104,12 @@ impl Draft {
             let (published, mut conflicts) = (base.descriptor(id), false);
             match (self.descriptors.get_mut(&id).and_then(|(own, _)| own.as_mut()), &published) {
                 (Some(own), Some(published)) => {
+                    let known = own.references();
                     let all = Versions { origin: &origin, own: &*own, published };
                     *own = all.merge_descriptors(&mut conflicts);
-                    conflicts |= self.collides_with_change(&origin, published);
+                    let gained = &own.references() - &known;
+                    conflicts |= gained.iter().any(|id| self.removes(*id))
+                        || published.name() != origin.name() && self.has_namesake(published);
                 }
                 (None, Some(published)) => conflicts = !published.has_same_owner(&origin),
                 (Some(_), None) => conflicts = self.descriptors.remove(&id).is_some(),
@@ -127,14 +130,12 @@ impl Draft {
         }
     }
 
-    /// Whether a published change of a merged descriptor has added a reference to an object that
-    /// the draft removes, or has taken the name of another object of the draft.
-    fn collides_with_change(&self, origin: &Descriptor, published: &Descriptor) -> bool {
-        let is_removed = |id: &u64| self.descriptors.get(id).is_some_and(|(it, _)| it.is_none());
-        let (before, after, name) = (origin.references(), published.references(), published.name());
-        after.difference(&before).any(is_removed)
-            || name != origin.name()
-                && self.written().any(|it| it.id() != published.id() && it.name() == name)
+    fn removes(&self, id: u64) -> bool {
+        self.descriptors.get(&id).is_some_and(|(it, _)| it.is_none())
+    }
+
+    fn has_namesake(&self, object: &Descriptor) -> bool {
+        self.written().any(|it| it.id() != object.id() && it.name() == object.name())
     }
 
     /// Names a role that the memberships of the draft and of `base` make a member of itself.
@@ -156,9 +157,15 @@ impl Draft {
 
     /// Names a sequence that a table has gained in `base` since the draft changed its owner.
     fn unmoved_sequence(&self, base: &CatalogData) -> Option<String> {
-        let mut others =
-            base.sequences.values().filter(|it| !self.descriptors.contains_key(&it.id));
-        let found = others.find(|sequence| {
+        let mut merged =
+            base.sequences.values().filter_map(|it| match self.descriptors.get(&it.id) {
+                None => Some(it),
+                Some((Some(Descriptor::Sequence(own)), _)) => {
+                    Some(own).filter(|own| own.owner == it.owner)
+                }
+                Some(_) => None,
+            });
+        let found = merged.find(|sequence| {
             let table = sequence.owner.and_then(|it| self.descriptors.get(&it.table));
             let Some((Some(Descriptor::Table(own)), _)) = table else { return false };
             let owner = sequence.acl().owner();

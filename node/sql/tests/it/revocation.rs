@@ -438,11 +438,16 @@ fn changes_that_are_valid_only_apart_do_not_both_commit() {
         ("COMMENT ON TABLE t IS 'x'; DROP ROLE bob", "GRANT SELECT ON t TO bob"),
         ("GRANT SELECT ON t TO alice; DROP ROLE bob", "CREATE POLICY p ON t TO bob USING (true)"),
         ("ALTER ROLE alice NOLOGIN; DROP ROLE bob", "GRANT bob TO alice"),
+        (
+            "REVOKE ALL ON t FROM readers; DROP ROLE readers",
+            "CREATE POLICY p ON t TO readers USING (true)",
+        ),
+        ("GRANT ALL ON q TO alice; ALTER TABLE t OWNER TO bob", "ALTER SEQUENCE q OWNED BY t.k"),
         ("GRANT alice TO bob", "GRANT bob TO readers"),
         ("ALTER TABLE t OWNER TO bob", "ALTER TABLE t ADD n INT GENERATED ALWAYS AS IDENTITY"),
     ] {
         let (cluster, mut root) = cluster();
-        must(&mut root, "CREATE SCHEMA s");
+        must(&mut root, "CREATE SCHEMA s; CREATE SEQUENCE q");
         let mut other = cluster.session(1);
         must(&mut other, &format!("SET autocommit_before_ddl = off; BEGIN; {own}"));
         must(&mut root, published);
