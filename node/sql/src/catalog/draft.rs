@@ -24,8 +24,8 @@ pub(crate) struct Draft {
     origins: BTreeMap<u64, Descriptor>,
     /// The published default privileges that each new relation of a transaction has received.
     inherited: BTreeMap<u64, InheritedGrants>,
-    /// The relations that a transaction's first statement on all relations has seen.
-    listed: Option<Arc<ListedRelations>>,
+    /// The relations that a transaction's first statement on all relations has seen, by database.
+    listed: BTreeMap<u64, Arc<ListedRelations>>,
     /// The name of an object whose change could not be merged with a published one.
     unmerged: Option<String>,
 }
@@ -176,18 +176,20 @@ impl Draft {
     }
 
     /// Records that a statement has changed the privileges of all relations that `base` has in a
-    /// schema or database.
-    pub(crate) fn record_listing(&mut self, base: &CatalogData) {
-        self.listed.get_or_insert_with(|| Arc::new(ListedRelations::of(base)));
+    /// database, or in one of its schemas.
+    pub(crate) fn record_listing(&mut self, database: u64, base: &CatalogData) {
+        if let Some(published) = base.database_by_id(database) {
+            let list = || Arc::new(ListedRelations::of(published, base));
+            self.listed.entry(database).or_insert_with(list);
+        }
     }
 
     /// Describes a relation of `base` that neither such a statement nor the draft's default
     /// privileges have reached.
     pub(crate) fn listing_conflict(&self, base: &CatalogData) -> Option<String> {
-        let listed = self.listed.as_ref()?;
-        let name = base.databases().find_map(|it| match self.descriptors.get(&it.id) {
+        let name = self.listed.iter().find_map(|(id, listed)| match self.descriptors.get(id) {
             Some((Some(Descriptor::Database(own)), _)) => listed.missed(own, base),
-            _ => listed.missed(it, base),
+            _ => listed.missed(base.database_by_id(*id)?, base),
         })?;
         Some(format!("\"{name}\" was created meanwhile, with the previous default privileges"))
     }

@@ -3,29 +3,25 @@
 //! A revocation from all present and future tables misses a relation that is created while either
 //! is uncommitted. So whichever of the two would commit last fails.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::acl::{Acl, DefaultGrant, ObjectKind};
 use super::{CatalogData, DatabaseDesc, Descriptor, Object};
 
-/// The published relations at the time when a transaction changed the privileges of all relations
-/// in a schema or database.
+/// The published relations of a database at the time when a transaction changed the privileges of
+/// all relations in it, or in one of its schemas.
 #[derive(Debug)]
 pub(super) struct ListedRelations {
     ids: BTreeSet<u64>,
-    /// The published default privileges of each database at that time.
-    defaults: BTreeMap<u64, Vec<DefaultGrant>>,
+    /// The published default privileges at that time.
+    defaults: Vec<DefaultGrant>,
 }
 
 impl ListedRelations {
-    pub(super) fn of(base: &CatalogData) -> Self {
-        Self {
-            ids: base.descriptors().filter(Descriptor::is_relation).map(|it| it.id()).collect(),
-            defaults: base
-                .databases()
-                .map(|it| (it.id, it.access.default_grants.clone()))
-                .collect(),
-        }
+    pub(super) fn of(database: &DatabaseDesc, base: &CatalogData) -> Self {
+        let id = |object| if let Object::Relation(id) = object { Some(id) } else { None };
+        let ids = base.objects(database.id).filter_map(id).collect();
+        Self { ids, defaults: database.access.default_grants.clone() }
     }
 
     /// Names a later relation of `base` that may have received other default privileges than
@@ -35,7 +31,7 @@ impl ListedRelations {
         database: &DatabaseDesc,
         base: &'a CatalogData,
     ) -> Option<&'a str> {
-        let (old, new) = (self.defaults.get(&database.id)?, &database.access.default_grants);
+        let (old, new) = (&self.defaults, &database.access.default_grants);
         if old == new {
             return None;
         }

@@ -390,6 +390,7 @@ fn a_change_of_all_present_and_future_relations_does_not_commit_if_it_has_missed
         (present, "TABLE u ()", "", "ok"),
         (undone, "TABLE u ()", future, "ok"),
         (both, "SEQUENCE u", "", "ok"),
+        (both, &*format!("DATABASE d; USE d; {grants}; CREATE SEQUENCE u"), "", "ok"),
         (both, "TEMP TABLE u ()", "", "ok"),
     ] {
         let (cluster, mut root) = cluster();

@@ -46,16 +46,6 @@ pub(crate) fn resolve_role(
     }
 }
 
-/// Whether a statement changes the privileges of all relations in a schema or database.
-fn lists_relations(statement: &AccessStatement) -> bool {
-    match statement {
-        AccessStatement::Privileges(_, target) | AccessStatement::ColumnPrivileges(_, target) => {
-            matches!(target, GrantTarget::AllTables(_) | GrantTarget::AllSequences(_))
-        }
-        other => matches!(other, AccessStatement::DropOwned { .. }),
-    }
-}
-
 impl SqlNode {
     /// Runs a statement, and returns its notices. `options` are the evaluated ones of a CREATE ROLE
     /// or ALTER ROLE. For DROP OWNED it only revokes privileges.
@@ -67,13 +57,15 @@ impl SqlNode {
         event: &AuditEvent,
     ) -> Result<Vec<AccessNotice>> {
         let env = &info.env;
-        let listing_txn = info.schema_txn().filter(|_| lists_relations(statement));
         let outcome = self
             .change_access(Some(info), event, &|snapshot| Ok(info.rights_at(snapshot)), &|edits| {
-                if let Some(txn) = &listing_txn {
-                    txn.state.lock().edit().draft.record_listing(edits.snapshot.published());
+                let (snapshot, mut edits) = (edits.snapshot, StatementEdits { env, edits });
+                edits.run(statement, options)?;
+                let Some(txn) = info.schema_txn() else { return Ok(()) };
+                for database in edits.listed_databases(statement)? {
+                    txn.state.lock().edit().draft.record_listing(database, snapshot.published());
                 }
-                StatementEdits { env, edits }.run(statement, options)
+                Ok(())
             })
             .await?;
         Ok(outcome.notices)
@@ -128,6 +120,22 @@ impl StatementEdits<'_, '_> {
 
     fn database_id(&self, name: &str) -> Result<u64> {
         self.edits.snapshot.database(name).map(|it| it.id).ok_or_else(|| undefined_database(name))
+    }
+
+    /// Lists the databases in which a statement changes the privileges of a whole set of relations.
+    fn listed_databases(&self, statement: &AccessStatement) -> Result<Vec<u64>> {
+        use AccessStatement::{ColumnPrivileges, DropOwned, Privileges};
+        use GrantTarget::{AllSequences, AllTables};
+        Ok(match statement {
+            Privileges(_, AllTables(schemas) | AllSequences(schemas))
+            | ColumnPrivileges(_, AllTables(schemas)) => self
+                .default_scopes(schemas, false)?
+                .iter()
+                .map(|(database, ..)| *database)
+                .collect(),
+            DropOwned { .. } => vec![self.database()?],
+            _ => Vec::new(),
+        })
     }
 
     /// Turns an error with `code` into a notice if the statement has IF [NOT] EXISTS.
