@@ -21,6 +21,9 @@ use crate::plan::Profile;
 use crate::temp::{Entry, Run, RunReader, RunWriter, StoredRows};
 use crate::yield_budget::YieldBudget;
 
+/// The key of a cached scan: its plan node, its spans and its row limit.
+type ScanKey = (usize, Vec<Span>, Option<u64>);
+
 /// The execution state that all operators of a statement share.
 pub(crate) struct ExecCtx<'a> {
     pub(crate) info: &'a SessionInfo,
@@ -47,7 +50,7 @@ pub(crate) struct ExecCtx<'a> {
     held: HeldTotal,
     account: Account,
     /// Cached scan results of correlated subqueries.
-    pub(super) scans: HashMap<(usize, Vec<Span>), Arc<Vec<Row>>>,
+    pub(super) scans: HashMap<ScanKey, Arc<Vec<Row>>>,
     scan_bytes: usize,
     /// The rows of materialized WITH queries, by number.
     pub(super) shared: HashMap<usize, Arc<StoredRows>>,
@@ -204,12 +207,7 @@ impl<'a> ExecCtx<'a> {
     }
 
     /// Caches the rows of a scan, and clears the cache first if it would grow too large.
-    pub(super) fn cache_scan(
-        &mut self,
-        key: (usize, Vec<Span>),
-        bytes: usize,
-        rows: &Arc<Vec<Row>>,
-    ) {
+    pub(super) fn cache_scan(&mut self, key: ScanKey, bytes: usize, rows: &Arc<Vec<Row>>) {
         let most = self.limits.memory_bytes / 4;
         if self.scan_bytes.saturating_add(bytes) > most {
             self.scans.clear();

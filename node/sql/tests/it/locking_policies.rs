@@ -1,4 +1,4 @@
-//! Locking reads under a policy whose condition an index consumes.
+//! Locking reads that filter their rows: by a policy, a view or an outer row.
 
 use futures::FutureExt as _;
 
@@ -40,5 +40,20 @@ fn no_condition_sees_a_row_that_was_hidden_before_it_was_locked() {
         };
         let hide = rows(&mut root, "UPDATE q SET tenant = 2, body = 'secret'").map(drop);
         interleave(seed, vec![read.boxed(), hide.boxed()]);
+    }
+}
+
+#[test]
+fn a_correlated_locking_read_filters_for_each_outer_row() {
+    let (_cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE TABLE q (id INT PRIMARY KEY, n INT); INSERT INTO q VALUES (1, 1), (2, 2)",
+    );
+    for lock in ["FOR SHARE", "LIMIT 1 FOR UPDATE SKIP LOCKED"] {
+        let query = format!(
+            "SELECT id FROM (VALUES (1), (2)) v (n), LATERAL (SELECT id FROM q WHERE q.n = v.n {lock}) j"
+        );
+        assert_eq!(must(&mut root, &query), ["1", "2"], "{lock}");
     }
 }

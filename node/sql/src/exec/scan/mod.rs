@@ -303,7 +303,7 @@ impl<'p> ScanOp<'p> {
             return Ok(());
         }
         // A correlated subquery often repeats the same scan, so cache its rows.
-        let key = (self.identity(), spans.clone());
+        let key = (self.identity(), spans.clone(), limit);
         if let Some(rows) = ctx.scans.get(&key) {
             self.state = State::Cached(Arc::clone(rows), 0);
             return Ok(());
@@ -321,7 +321,10 @@ impl<'p> ScanOp<'p> {
             all.extend(rows);
         }
         let rows = Arc::new(all);
-        ctx.cache_scan(key, bytes, &rows);
+        // Such a scan has applied its filter, which may depend on the outer row.
+        if !self.locks_after_filter() {
+            ctx.cache_scan(key, bytes, &rows);
+        }
         self.state = State::Cached(rows, 0);
         Ok(())
     }
