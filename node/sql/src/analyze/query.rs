@@ -344,7 +344,7 @@ impl Analyzer<'_> {
 /// Pushes a limit into a scan, if no operator in between drops or reorders rows.
 pub(super) fn push_limit(plan: &mut Plan, limit: &Expr) {
     match plan {
-        Plan::Project { input, .. } => push_limit(input, limit),
+        Plan::Project { input, .. } | Plan::Barrier(input) => push_limit(input, limit),
         // A locking scan with a filter stops by itself once it has locked enough.
         Plan::Scan(scan) if scan.filter.is_none() || scan.lock.is_some() => {
             scan.limit = Some(limit.clone());

@@ -57,3 +57,11 @@ fn a_correlated_locking_read_filters_for_each_outer_row() {
         assert_eq!(must(&mut root, &query), ["1", "2"], "{lock}");
     }
 }
+
+#[test]
+fn a_limit_bounds_the_locks_behind_a_barrier() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "INSERT INTO t VALUES (2); CREATE VIEW v WITH (security_barrier) AS TABLE t");
+    let take = "BEGIN; SELECT k FROM v LIMIT 1 FOR UPDATE SKIP LOCKED";
+    assert_eq!([must(&mut root, take), must(&mut cluster.session(1), take)], [["1"], ["2"]]);
+}
