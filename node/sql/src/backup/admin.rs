@@ -19,6 +19,7 @@ use super::resolve::nameable_bounds;
 use super::restore::{RestoreOptions, RestoreSpec, RestoreTargets};
 use super::spec::{BackupMode, BackupScope, BackupSpec, KeepProtected};
 use crate::catalog::Rights;
+use crate::catalog::role::{acting_user, undefined_role};
 use crate::jobs::JobKind;
 use crate::node::SqlNode;
 
@@ -63,9 +64,16 @@ impl SqlNode {
         }
     }
 
-    /// Returns the owner of a caller's jobs. One that is no role, such as a node, acts as root.
+    /// Returns the owner of a caller's jobs. Fails if it was dropped.
     async fn job_user<'a>(&self, caller: &'a str) -> Result<&'a str> {
-        Ok(if self.catalog().pin().await?.roles.find(caller).is_some() { caller } else { "root" })
+        let user = acting_user(caller);
+        self.catalog()
+            .pin()
+            .await?
+            .roles
+            .find(user)
+            .map(|_| user)
+            .ok_or_else(|| undefined_role(user))
     }
 
     /// Serves `Backup`.

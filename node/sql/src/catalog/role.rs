@@ -199,6 +199,11 @@ pub(crate) fn undefined_role(name: &str) -> SqlError {
     SqlError::new(SqlState::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
 }
 
+/// Returns the user whose rights a caller of the admin API has. A node has those of root.
+pub(crate) fn acting_user(caller: &str) -> &str {
+    if caller == "node" { "root" } else { caller }
+}
+
 /// A right of a role that is stored in roles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Power {

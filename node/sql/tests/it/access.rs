@@ -271,7 +271,7 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
         let applied = block_on(node.apply_user(request, &actor(by)));
         applied.map(|it| (it.changed, it.missing.len())).map_err(|error| error.code.0)
     };
-    assert_eq!(apply(&request, "bob"), Err("42501"));
+    assert_eq!(["bob", "dropped"].map(|it| apply(&request, it)), [Err("42501"); 2]);
     assert_eq!([apply(&request, "node"), apply(&request, "root")], [Ok((true, 3)), Ok((false, 3))]);
     must(&mut root, "CREATE TABLE later (k INT)");
     let mut user = cluster.login(1, name, "");

@@ -1,17 +1,21 @@
-//! The authorization of every gRPC call, before its body is read.
+//! The authorization of every gRPC call, before its body is read and again when it has arrived.
 //!
 //! A node may make all calls. A user may make only the admin calls in [`ADMIN_CALLS`], so a new
 //! call is closed to users until it is listed.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use bytes::Bytes;
 use crdb_sql::SystemPrivilege::{
     self, ControlJob, ModifyClusterSetting, ModifyZoneConfig, RepairCluster, ViewClusterMetadata,
     ViewClusterSetting, ViewJob,
 };
 use futures::future::{Either, Ready, ready};
+use hyper::body::Frame;
 use tonic::Status;
+use tonic::body::Body;
 use tower::Service;
 
 use crate::net::caller::{Caller, Principal};
@@ -155,9 +159,9 @@ pub(super) struct Authorize<S> {
     pub(super) gate: Arc<CallGate>,
 }
 
-impl<S, B, R> Service<http::Request<B>> for Authorize<S>
+impl<S, R> Service<http::Request<Body>> for Authorize<S>
 where
-    S: Service<http::Request<B>, Response = http::Response<R>>,
+    S: Service<http::Request<Body>, Response = http::Response<R>>,
     R: Default,
 {
     type Response = S::Response;
@@ -168,14 +172,44 @@ where
         self.inner.poll_ready(cx)
     }
 
-    fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        let checked = match request.extensions().get::<CallOrigin>() {
-            Some(origin) => self.gate.check(&origin.caller, request.uri().path()),
-            None => Err(Status::internal("the call has no connection")),
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let refuse = |status: Status| Either::Right(ready(Ok(status.into_http())));
+        let Some(CallOrigin { caller, .. }) = request.extensions().get::<CallOrigin>() else {
+            return refuse(Status::internal("the call has no connection"));
         };
-        match checked {
-            Ok(()) => Either::Left(self.inner.call(request)),
-            Err(status) => Either::Right(ready(Ok(status.into_http()))),
+        if let Err(status) = self.gate.check(caller, request.uri().path()) {
+            return refuse(status);
         }
+        if !matches!(caller.principal, Principal::User(_)) {
+            return Either::Left(self.inner.call(request));
+        }
+        let (gate, caller, uri) = (Arc::clone(&self.gate), caller.clone(), request.uri().clone());
+        let request = request.map(|body| Body::new(AuthorizedBody { body, gate, caller, uri }));
+        Either::Left(self.inner.call(request))
+    }
+}
+
+/// The body of a user's call, which fails once the user has lost the right to it. A handler starts
+/// at the end of the body, and a client can delay that for any time.
+struct AuthorizedBody {
+    body: Body,
+    gate: Arc<CallGate>,
+    caller: Caller,
+    uri: http::Uri,
+}
+
+impl hyper::body::Body for AuthorizedBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = std::task::ready!(Pin::new(&mut self.body).poll_frame(cx));
+        Poll::Ready(match self.gate.check(&self.caller, self.uri.path()) {
+            Ok(()) => frame,
+            Err(status) => Some(Err(status)),
+        })
     }
 }

@@ -2,7 +2,7 @@
 //! that manage users and databases.
 //!
 //! A call obeys the same rules as the statements that it stands for, with the rights of its actor.
-//! An actor that is not a role, such as a node, acts as root. Names are never parsed.
+//! A node acts as root. Names are never parsed.
 
 use std::time::{Duration, SystemTime};
 
@@ -24,7 +24,7 @@ use super::roles::{RoleChange, check_role_name, duplicate_role, reserved_name};
 use crate::analyze::{grant_objects, resolve_schema, undefined_database};
 use crate::audit::{Actor, AuditEvent};
 use crate::catalog::acl::ObjectKind;
-use crate::catalog::role::{PUBLIC_ROLE, RoleId, Roles, undefined_role};
+use crate::catalog::role::{PUBLIC_ROLE, RoleId, Roles, acting_user, undefined_role};
 use crate::catalog::{Identity, NO_ROLE, Need, Object, Rights, SearchPath, Snapshot, denied};
 use crate::expr::Vars;
 use crate::node::SqlNode;
@@ -49,7 +49,8 @@ fn invalid(message: String) -> SqlError {
 }
 
 fn rights_of(actor: &Actor, snapshot: &Snapshot) -> Rights {
-    Identity::new(Some(&**snapshot), &actor.user, false).rights(&snapshot.data(), NO_ROLE)
+    Identity::new(Some(&**snapshot), acting_user(&actor.user), true)
+        .rights(&snapshot.data(), NO_ROLE)
 }
 
 fn check_managed_name(name: &str) -> Result<()> {
