@@ -59,11 +59,12 @@ fn caller(request: &Parts) -> Option<&Caller> {
     request.extensions.get().map(|ConnectInfo(caller): &ConnectInfo<Caller>| caller)
 }
 
-/// Returns a digest that changes when a user's password is changed, removed or expires.
+/// Returns a digest that changes when a user is recreated, or its password changes or expires.
 fn credential(login: &Login) -> [u8; 32] {
     let is_valid = login.valid_until.is_none_or(|end| end >= system_time());
     let verifier = login.verifier.as_ref().filter(|_| is_valid);
-    Sha256::digest(verifier.map(|it| it.to_text()).unwrap_or_default()).into()
+    let verifier = verifier.map(|it| it.to_text()).unwrap_or_default();
+    Sha256::digest(format!("{} {verifier}", login.role_id)).into()
 }
 
 impl Backend for NodeBackend {
@@ -192,5 +193,22 @@ fn to_status(error: SqlError) -> Status {
     match error.code == SqlState::INSUFFICIENT_PRIVILEGE {
         true => Status::permission_denied(error.message.clone()),
         false => Status::unavailable(error.message.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recreated_user_without_a_password_has_another_credential() {
+        let login = |role_id| Login {
+            role_id,
+            verifier: None,
+            can_login: true,
+            valid_until: None,
+            is_admin: false,
+        };
+        assert_ne!(credential(&login(100)), credential(&login(101)));
     }
 }

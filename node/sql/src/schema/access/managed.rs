@@ -34,6 +34,8 @@ const GRANT: GrantAction = GrantAction::Grant { with_option: false };
 /// The attributes of a role that decide its login.
 #[derive(Clone, Debug)]
 pub struct Login {
+    /// The id of the role, which a later one of the same name does not have.
+    pub role_id: u64,
     /// The verifier of its password, if it has one.
     pub verifier: Option<Verifier>,
     /// Whether it has the attribute LOGIN.
@@ -72,6 +74,7 @@ impl SqlNode {
             SystemTime::UNIX_EPOCH.checked_add(since)
         };
         Some(Login {
+            role_id: role.id,
             verifier: role.verifier.as_deref().and_then(|text| Verifier::parse(text).ok()),
             can_login: role.can_login,
             valid_until: role.valid_until.and_then(time),
