@@ -21,6 +21,8 @@ use crate::log_limit::may_log_refusal;
 
 /// The characters of a client's text that are recorded.
 const TEXT_CHARS_MAX: usize = 1024;
+/// The same for the arguments of an authorized admin call.
+const ARGUMENT_CHARS_MAX: usize = 16 * 1024;
 /// The same for a user name. No role has a longer one.
 const NAME_CHARS_MAX: usize = 63;
 
@@ -69,7 +71,8 @@ impl Audit {
 
     /// Records an occurrence. `user` and `detail` may be any text from a client.
     pub(crate) fn record(&self, kind: AuditKind, user: &str, address: SocketAddr, detail: &str) {
-        let [user, detail] = [(user, NAME_CHARS_MAX), (detail, TEXT_CHARS_MAX)]
+        let most = if kind == AuditKind::AdminCall { ARGUMENT_CHARS_MAX } else { TEXT_CHARS_MAX };
+        let [user, detail] = [(user, NAME_CHARS_MAX), (detail, most)]
             .map(|(text, most)| text.chars().take(most).collect::<String>());
         let stream = match kind {
             AuditKind::LoginFailed | AuditKind::AdminCallDenied => AuditStream::Refusals,

@@ -313,7 +313,12 @@ impl Admin for AdminService {
         &self,
         request: Request<SetSettingRequest>,
     ) -> Result<Response<SetSettingResponse>, Status> {
-        self.check_setting(&request)?;
+        if let Err(status) = self.check_setting(&request) {
+            if status.code() == tonic::Code::PermissionDenied {
+                self.audited(AuditKind::AdminCallDenied, request)?;
+            }
+            return Err(status);
+        }
         let request = self.audited(AuditKind::AdminCall, request)?;
         settings::set(&self.member()?.sql, request).await.map(Response::new)
     }
