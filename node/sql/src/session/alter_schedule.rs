@@ -35,8 +35,8 @@ impl Session {
             let take_over = changes.iter().any(|change| {
                 matches!(change, ScheduleChange::Options(it) if it.has("ignore_existing_backups"))
             });
+            node.resolve_collection(&new.uris, new.passphrase.clone(), rights).await?;
             if take_over || (&new.uris, &new.passphrase) != (&old.uris, &old.passphrase) {
-                node.resolve_collection(&new.uris, new.passphrase.clone(), rights).await?;
                 let notices = Box::pin(node.check_schedule(&new, take_over)).await?;
                 result.notices.extend(notices.into_iter().map(Notice::new));
             }

@@ -93,8 +93,12 @@ impl Session {
         let first_run = arguments.option(&create.options, "first_run")?;
         schedule.set_first_run(first_run.map(|it| self.first_run(&it)).transpose()?)?;
         node.require_version(Version::BACKUPS, "schedules").await?;
-        let exists = create.if_not_exists
-            && node.schedules().await?.iter().any(|it| it.label == schedule.label);
+        // A schedule that the user cannot see must not leave it without backups.
+        let rights = &self.info.env.rights;
+        let is_same = |it: &Schedule| {
+            create.if_not_exists && it.label == schedule.label && rights.is_member(it.owner)
+        };
+        let exists = create.if_not_exists && node.schedules().await?.iter().any(is_same);
         let take_over =
             create.backup.options.has("take_over") || create.options.has("ignore_existing_backups");
         let notices = match exists {
@@ -103,7 +107,7 @@ impl Session {
         };
         let event = self.audit_event("create_schedule", &create.to_string());
         let event = event.with("ScheduleID", schedule.id.to_string());
-        if exists || !node.create_schedule(&schedule, create.if_not_exists, &event).await? {
+        if exists || !node.create_schedule(&schedule, &is_same, &event).await? {
             let notice = format!("schedule \"{}\" already exists, skipping", schedule.label);
             return Ok(ExecResult { notices: vec![Notice::new(notice)], ..ExecResult::default() });
         }

@@ -455,3 +455,25 @@ fn changes_that_are_valid_only_apart_do_not_both_commit() {
         assert_eq!(code(&mut other, "COMMIT"), "40001", "{own}, then {published}");
     }
 }
+
+#[test]
+fn schedules_of_one_label_belong_to_their_users_and_need_their_connection() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE EXTERNAL CONNECTION c AS 'memory://c'; GRANT BACKUP ON DATABASE defaultdb TO alice, bob;
+         GRANT USAGE ON EXTERNAL CONNECTION c TO alice, bob",
+    );
+    let create = |user| {
+        let sql = format!(
+            "CREATE SCHEDULE IF NOT EXISTS s FOR BACKUP DATABASE defaultdb INTO 'external://c/{user}'
+             RECURRING '@daily'"
+        );
+        must(&mut cluster.login(1, user, ""), &sql).len()
+    };
+    assert_eq!(["alice", "bob", "bob", "root"].map(create), [1, 1, 0, 0]);
+    let mut bob = cluster.login(1, "bob", "");
+    let id = must(&mut bob, "SELECT id FROM [SHOW SCHEDULES]").concat();
+    must(&mut root, "REVOKE USAGE ON EXTERNAL CONNECTION c FROM bob");
+    assert_eq!(code(&mut bob, &format!("ALTER BACKUP SCHEDULE {id} SET LABEL 'x'")), "42501");
+}

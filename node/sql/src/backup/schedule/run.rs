@@ -290,6 +290,7 @@ impl SqlNode {
         {
             return Ok(());
         }
+        self.authorize_schedule(&current).await?;
         repository.delete(&deletion).await.map_err(backup_error)?;
         let left = repository.chain_names().await.map_err(backup_error)?;
         gone.extend(expired.iter().filter(|it| !left.contains(it)).cloned());

@@ -65,11 +65,11 @@ impl SqlNode {
         Ok(all)
     }
 
-    /// Stores a new schedule. With `if_not_exists`, returns false if one has its label.
+    /// Stores a new schedule. Returns false instead if `is_same` holds for an existing one.
     pub(crate) async fn create_schedule(
         &self,
         schedule: &Schedule,
-        if_not_exists: bool,
+        is_same: &(dyn Fn(&Schedule) -> bool + Sync),
         event: &AuditEvent,
     ) -> Result<bool> {
         self.require_version(Version::BACKUPS, "schedules").await?;
@@ -79,7 +79,7 @@ impl SqlNode {
             batch.get(layout::newest_schedule_key());
             let newest = sql(self.kv.send(batch, None, None).await)?.value(0)?;
             let all = self.schedules().await?;
-            if if_not_exists && all.iter().any(|it| it.label == schedule.label) {
+            if all.iter().any(is_same) {
                 return Ok(false);
             }
             if all.len() >= self.limits.schedules {
