@@ -240,6 +240,26 @@ async fn each_admin_call_needs_its_privilege_and_each_peer_call_a_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_whose_body_ends_after_a_revocation_is_refused() {
+    use tower::{Service as _, ServiceExt as _};
+    let secure = SecureNode::start().await;
+    secure.sql.batch_execute("CREATE USER ann IN ROLE admin").await.unwrap();
+    let (mut channel, path) = (secure.channel("ann").await, format!("{ADMIN}Settings"));
+    let (mut sender, frames) = futures::channel::mpsc::channel::<std::io::Result<Vec<u8>>>(1);
+    // The frame of an empty message.
+    sender.try_send(Ok(vec![0; 5])).unwrap();
+    let body = tonic::body::Body::new(axum::body::Body::from_stream(frames));
+    let request = http::Request::post(&path).header("content-type", "application/grpc");
+    let response = channel.ready().await.unwrap().call(request.body(body).unwrap());
+    // This call follows the other's headers on the same connection.
+    assert!(is_allowed(&channel, &path).await);
+    secure.sql.batch_execute("DROP USER ann").await.unwrap();
+    drop(sender);
+    let status = tonic::Status::from_header_map(with_timeout(response).await.unwrap().headers());
+    assert_eq!(status.map(|it| it.code()), Some(Code::PermissionDenied));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn http_routes_need_tls_and_a_login_unless_a_flag_opens_them() {
     let secure = SecureNode::start().await;
     for statement in [
