@@ -7,6 +7,7 @@ use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::{Result, SqlError, SqlState};
 use prost::{Enumeration, Message};
 
+use crate::catalog::role::ROOT_ROLE;
 use crate::catalog::{CatalogData, Need, Rights, decode_stored, encode_stored};
 
 /// The type of a job.
@@ -211,8 +212,9 @@ impl JobRecord {
     }
 
     /// Binds the job to the role that has its user's name, so that no later one inherits it.
+    /// If that role was dropped meanwhile, the job belongs to root.
     pub(crate) fn of_role(self, catalog: &CatalogData) -> Self {
-        Self { user_id: catalog.roles.find(&self.user).map_or(0, |it| it.id), ..self }
+        Self { user_id: catalog.roles.find(&self.user).map_or(ROOT_ROLE, |it| it.id), ..self }
     }
 
     pub(crate) fn to_bytes(&self) -> Bytes {
