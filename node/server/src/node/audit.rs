@@ -21,7 +21,7 @@ use crate::log_limit::may_log_refusal;
 
 /// The characters of a client's text that are recorded.
 const TEXT_CHARS_MAX: usize = 1024;
-/// The same for the arguments of an authorized admin call.
+/// The same for the arguments of an authorized admin call, except in the event log.
 const ARGUMENT_CHARS_MAX: usize = 16 * 1024;
 /// The same for a user name. No role has a longer one.
 const NAME_CHARS_MAX: usize = 63;
@@ -84,7 +84,9 @@ impl Audit {
         let (key, now) =
             (Key { kind, user, host: address.ip().to_canonical(), detail }, wall_nanos());
         self.log.push(stream, &key.event(&address.to_string(), 1, now).info.to_string());
-        self.queue.lock().push(key, address, now);
+        // All queued events must fit one batch.
+        let detail = key.detail.chars().take(TEXT_CHARS_MAX).collect();
+        self.queue.lock().push(Key { detail, ..key }, address, now);
     }
 
     /// Takes the events that are due.
