@@ -64,7 +64,7 @@ impl BindingState<'_> {
 
     /// Whether the operator has generated every trusted CA for this cluster. A name then adds
     /// nothing, so older client certificates stay valid.
-    pub(crate) fn has_own_ca(&self) -> bool {
+    fn has_own_ca(&self) -> bool {
         let bundle = self.secrets.trust.as_ref().map(Trust::bundle).unwrap_or_default();
         let name = Policy::ca_name(&self.policy.cluster);
         !matches!(self.secrets.source, Source::Imported(_) | Source::External { .. })
@@ -107,7 +107,12 @@ impl BindingState<'_> {
 
     /// Whether certificates without a name may stay accepted.
     fn keeps_unnamed(&self) -> bool {
-        self.obstacle().is_some() || (self.has_own_ca() && !self.is_required())
+        self.obstacle().is_some() || self.is_bound_by_ca()
+    }
+
+    /// Whether the cluster needs no names, because its CA was generated for it.
+    pub(crate) fn is_bound_by_ca(&self) -> bool {
+        self.has_own_ca() && !self.is_required()
     }
 
     /// Returns the stored binding, widened so that it accepts every certificate that it must.

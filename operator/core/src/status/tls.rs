@@ -95,7 +95,7 @@ impl<'a> TlsInputs<'a> {
         let (binding, name) = (self.binding(), &self.policy.cluster_name);
         let is_running = self.observed.certificates.values().any(|it| it.node.is_some());
         let (state, reason, text) = match binding.shortfall() {
-            _ if binding.has_own_ca() => {
+            _ if binding.is_bound_by_ca() => {
                 (State::True, Reason::Bound, "the CA was generated for this cluster".to_owned())
             }
             Some(why) if self.secrets.node.is_some() => {

@@ -347,3 +347,21 @@ fn no_rotation_starts_before_volumes_are_adopted() {
     fixture.write();
     assert_eq!(fixture.node().bundle.len(), 2);
 }
+
+#[test]
+fn a_generated_ca_does_not_satisfy_a_required_binding() {
+    let is_bound = |it: &Fixture| {
+        let (policy, observed) = (&it.policy(), &it.observed);
+        let secrets = observed.secrets.as_ref().unwrap();
+        let state = BindingState { policy, secrets, observed, now: it.now };
+        state.is_bound_by_ca() || state.shortfall().is_none()
+    };
+    let mut fixture = Fixture::new();
+    fixture.write();
+    assert_eq!((fixture.settle(), is_bound(&fixture)), (Unnamed::All, true));
+    fixture.cluster.spec.tls.cluster_binding = Some(ClusterBinding::Required);
+    assert!(!is_bound(&fixture));
+    assert_eq!(fixture.settle(), Unnamed::Refused);
+    fixture.load();
+    assert!(is_bound(&fixture));
+}
