@@ -531,14 +531,8 @@ impl<'p> ScanOp<'p> {
         while rows.len() < wanted && !passing.is_empty() {
             let most = self.lookups.next(ctx.limits).min(wanted - rows.len());
             let (chunk, behind) = passing.split_at(most.min(passing.len()));
-            let Some(mut found) = self.look_up(ctx, chunk).await? else { continue };
+            let Some(found) = self.look_up(ctx, chunk).await? else { continue };
             passing = behind;
-            // A locked row may be newer than its entry, and the filter must not see a hidden one.
-            if self.index_join.is_some() {
-                for condition in self.scan.policy.as_deref().unwrap_or_default() {
-                    retain_matching(ctx, &mut found, condition).await?;
-                }
-            }
             for row in found {
                 if self.passes_filter(ctx, &row)? {
                     rows.push(row);
@@ -549,6 +543,13 @@ impl<'p> ScanOp<'p> {
     }
 
     fn passes_filter(&self, ctx: &ExecCtx<'_>, row: &Row) -> Result<bool> {
+        // Under SKIP LOCKED a row may be newer than its entry, and hidden by now.
+        let policy = self.scan.policy.as_deref().filter(|_| self.index_join.is_some());
+        for condition in policy.unwrap_or_default() {
+            if !condition.eval_bool(&ctx.eval(), row)? {
+                return Ok(false);
+            }
+        }
         match &self.scan.filter {
             Some(filter) => filter.eval_bool(&ctx.eval(), row),
             None => Ok(true),
