@@ -16,6 +16,7 @@ use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn, table_scope
 use super::select::plan_srfs;
 use super::sequence::sequence_relation;
 use crate::catalog::TableDesc;
+use crate::catalog::VirtualVisibility;
 use crate::catalog::acl::{SELECT, UPDATE};
 use crate::expr::CmpOp;
 use crate::plan::{Join, JoinKind, LateralJoin, Plan, ShowPlan, with_condition};
@@ -148,6 +149,10 @@ impl Analyzer<'_> {
                 for need in virtual_needs(self.info, self.snapshot, &table) {
                     self.needs.add_shared(self.run_as, need);
                 }
+                self.needs.add_virtual_table(match table.schema {
+                    "crdb_internal" => VirtualVisibility::ByTables,
+                    _ => VirtualVisibility::ByRoles,
+                });
                 let place = (name.pos(), (table.database.clone(), table.schema));
                 self.bind(|it| it.virtual_tables.extend([place]));
                 let hidden = table.has_tableoid().then_some(&TABLEOID);
@@ -180,6 +185,7 @@ impl Analyzer<'_> {
     /// Plans `[SHOW ...]` as a table.
     fn show_source(&mut self, source: &ast::ShowSource) -> Result<(Plan, Scope)> {
         let columns = (self.info.tables.show_columns)(&source.show)?;
+        self.needs.add_virtual_table(VirtualVisibility::ByTables);
         let named = columns.into_iter().map(|column| {
             ScopeColumn::new(None, column.name, TypeSpec { ty: column.ty, typmod: column.typmod })
         });

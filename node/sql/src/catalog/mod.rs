@@ -102,7 +102,7 @@ use parking_lot::Mutex;
 pub use partition::Partitioning;
 use pins::VersionPins;
 pub(crate) use pins::{TablePin, TableUse};
-pub(crate) use plan_needs::{PlanNeeds, RunAs};
+pub(crate) use plan_needs::{PlanNeeds, RunAs, VirtualVisibility};
 pub(crate) use relation::{
     NewTable, TableName, VirtualDesc, default_oid, dependents_error, duplicate_relation, index_oid,
     split_relation_name, table_of_default, undefined_table,

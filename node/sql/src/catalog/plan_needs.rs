@@ -32,6 +32,18 @@ type Columns = BTreeSet<u32>;
 /// The OIDs of the policies of a table that apply to a role, or `None` if it sees all rows.
 pub(crate) type AppliedPolicies = Option<Vec<u32>>;
 
+/// The rights by which a plan's virtual tables choose their rows. Each includes the one before.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum VirtualVisibility {
+    /// The plan has no virtual table.
+    #[default]
+    None,
+    /// Roles and system privileges, as for sessions and jobs.
+    ByRoles,
+    /// The privileges on tables, as for the keys of ranges and locks.
+    ByTables,
+}
+
 /// All conditions for running a plan.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PlanNeeds {
@@ -43,6 +55,7 @@ pub(crate) struct PlanNeeds {
     policies: BTreeMap<(RunAs, u64), AppliedPolicies>,
     /// The columns whose order an index hint shows to a statement that reads their table.
     hinted: BTreeMap<(RunAs, u64), Columns>,
+    visibility: VirtualVisibility,
 }
 
 impl PlanNeeds {
@@ -90,6 +103,10 @@ impl PlanNeeds {
         self.hinted.entry((run_as, table.id)).or_default().extend(used);
     }
 
+    pub(crate) fn add_virtual_table(&mut self, visibility: VirtualVisibility) {
+        self.visibility = self.visibility.max(visibility);
+    }
+
     pub(crate) fn add_policies(&mut self, run_as: RunAs, table: u64, applied: AppliedPolicies) {
         self.policies.insert((run_as, table), applied);
     }
@@ -121,6 +138,11 @@ impl PlanNeeds {
         let Some(catalog) = rights.catalog() else { return rights.check(&[]) };
         let exists = |id| catalog.object(Object::Relation(id)).is_some();
         self.check_relations(rights, exists)?;
+        if self.shows_less(rights, before) {
+            return Err(denied(
+                "permission denied: the user has lost a role or a privilege since the query began",
+            ));
+        }
         for (run_as, table, _) in self.relations.keys().filter(|(_, id, _)| exists(*id)) {
             let enforced = self.policies.get(&(*run_as, *table)).and_then(Option::as_ref);
             let applied = rights.running_as(*run_as).policies(*table);
@@ -141,6 +163,16 @@ impl PlanNeeds {
             }
         }
         Ok(())
+    }
+
+    /// Whether its virtual tables, which read with the rights `before`, may show less to `rights`.
+    fn shows_less(&self, rights: &Rights, before: &Rights) -> bool {
+        let mut tables = rights.catalog().into_iter().flat_map(|it| it.tables.keys());
+        self.visibility != VirtualVisibility::None
+            && (rights.lacks_role_of(before)
+                || before.system().privileges & !rights.system().privileges != 0
+                || self.visibility == VirtualVisibility::ByTables
+                    && tables.any(|id| before.may_read(*id) && !rights.may_read(*id)))
     }
 
     fn check_owners(&self, rights: &Rights) -> Result<()> {

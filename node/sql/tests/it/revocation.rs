@@ -477,3 +477,24 @@ fn schedules_of_one_label_belong_to_their_users_and_need_their_connection() {
     must(&mut root, "REVOKE USAGE ON EXTERNAL CONNECTION c FROM bob");
     assert_eq!(code(&mut bob, &format!("ALTER BACKUP SCHEDULE {id} SET LABEL 'x'")), "42501");
 }
+
+#[test]
+fn a_cursor_on_a_virtual_table_stops_when_its_user_loses_a_right() {
+    for (right, source) in [
+        ("pg_monitor", "pg_stat_activity"),
+        ("SYSTEM VIEWJOB", "[SHOW JOBS]"),
+        ("SELECT ON t", "[SHOW RANGES FROM TABLE t]"),
+    ] {
+        let (cluster, mut root) = cluster();
+        must(&mut root, &format!("GRANT {right} TO bob"));
+        let mut bob = cluster.login(1, "bob", "");
+        must(
+            &mut bob,
+            &format!("BEGIN; DECLARE c CURSOR FOR SELECT 1 UNION ALL SELECT 2 FROM {source}"),
+        );
+        must(&mut root, "CREATE TABLE u (); REVOKE readers FROM alice");
+        assert_eq!(must(&mut bob, "FETCH 1 c"), ["1"]);
+        must(&mut root, &format!("REVOKE {right} FROM bob"));
+        assert_eq!(code(&mut bob, "FETCH ALL c"), "42501", "{right}");
+    }
+}
