@@ -26,6 +26,7 @@ mod deletion;
 mod error;
 mod export;
 mod job;
+mod job_rights;
 mod plan;
 mod protection;
 mod queue;

@@ -5,24 +5,30 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::constant;
-use crate::catalog::Need;
+use crate::catalog::{Need, Object};
 use crate::context::Params;
+use crate::jobs::JobKind;
 
 impl Session {
-    /// Fails unless the job is the user's own, or the user may control all.
-    async fn check_controls(&self, id: i64) -> Result<()> {
-        let (rights, need) = (&self.info.env.rights, Need::system(SystemPrivilege::ControlJob));
+    /// Fails unless the job is the user's own, or the user may control all. Only a user who could
+    /// start its job again may delay it, since that would carry the job past a revocation.
+    async fn check_controls(&self, id: i64, command: JobCommand) -> Result<()> {
+        let (node, rights) = (&self.info.node, &self.info.env.rights);
+        let need = Need::system(SystemPrivilege::ControlJob);
         if rights.allows(need) {
             return Ok(());
         }
-        let is_own = self
-            .info
-            .node
-            .jobs(Some(id))
-            .await?
-            .iter()
-            .all(|it| rights.acts_as(&it.user, it.user_id));
-        if is_own { Ok(()) } else { rights.check(&[need]) }
+        let Some((job, _)) = node.read_job(id).await? else { return Ok(()) };
+        if !rights.acts_as(&job.user, job.user_id) {
+            return rights.check(&[need]);
+        }
+        match job.kind() {
+            _ if matches!(command, JobCommand::Cancel) || job.is_finished() => Ok(()),
+            JobKind::SchemaChange => rights.check(&[Need::Owner(Object::Relation(job.table))]),
+            JobKind::Backup => Box::pin(node.authorize_backup_job(id, rights)).await,
+            JobKind::Restore => Box::pin(node.authorize_restore_job(id, rights)).await,
+            JobKind::Deletion | JobKind::Migration => rights.check(&[need]),
+        }
     }
 
     /// Evaluates the ids of jobs or schedules, which `noun` names. NULL ids are skipped.
@@ -60,16 +66,18 @@ impl Session {
     ) -> Result<ExecResult> {
         let ids = self.evaluate_ids(&control.ids, "job", params, cancel).await;
         let ids = ids.map_err(|error| error.with_position(control.pos.0))?;
-        for id in &ids {
-            self.check_controls(*id).await?;
-            self.info.effects.mark_published();
-            self.info.node.control_job(*id, control.command).await?;
-        }
         let verb = match control.command {
             JobCommand::Pause => "PAUSE",
             JobCommand::Resume => "RESUME",
             JobCommand::Cancel => "CANCEL",
         };
+        for id in &ids {
+            self.check_controls(*id, control.command).await?;
+            let event = self.audit_event("control_job", &format!("{verb} JOB {id}"));
+            event.with("JobID", id.to_string()).log(&self.info.node);
+            self.info.effects.mark_published();
+            self.info.node.control_job(*id, control.command).await?;
+        }
         Ok(ExecResult { tag: format!("{verb} JOBS {}", ids.len()), ..ExecResult::default() })
     }
 }

@@ -24,6 +24,7 @@ mod hostile;
 mod index_equivalence;
 mod inspect;
 mod interrupted_changes;
+mod job_rights;
 mod jobs;
 mod late_writes;
 mod limits;

@@ -17,6 +17,7 @@ mod cluster;
 mod job;
 mod keys;
 mod load;
+mod needs;
 mod pieces;
 mod place;
 mod plan;
