@@ -29,11 +29,11 @@ use super::table_edits::TableEdits;
 use crate::analyze::{
     TableDraft, check_referenced, dependent_keys, draft_alteration, next_value_call,
 };
-use crate::catalog::acl::ObjectKind;
+use crate::catalog::acl::{CREATE, ObjectKind};
 use crate::catalog::alteration::{Alteration, ColumnState, Stage};
 use crate::catalog::columns::translate_sql;
 use crate::catalog::elements::{IndexState, Rewrite, SecondaryIndex, Validity};
-use crate::catalog::{CatalogData, ColumnDesc, SequenceDesc, Snapshot, TableDesc};
+use crate::catalog::{CatalogData, ColumnDesc, Need, Object, SequenceDesc, Snapshot, TableDesc};
 use crate::context::SessionInfo;
 use crate::node::SqlNode;
 
@@ -85,6 +85,10 @@ impl SqlNode {
         let cascades = check_dependents(edits, old, &draft, actions)?;
         if draft.target == *old && draft.work.conversions.is_empty() {
             return Ok(());
+        }
+        if !draft.sequences.is_empty() {
+            info.rights_at(snapshot)
+                .check(&[Need::Privilege(Object::Schema(old.schema), CREATE)])?;
         }
         self.create_sequences(edits, &mut draft)?;
         let TableDraft { mut target, interim_columns, mut work, .. } = draft;

@@ -454,3 +454,14 @@ fn removing_one_form_of_createdb_warns_of_the_other() {
         assert_eq!(warnings, [1, 0], "{removals:?}");
     }
 }
+
+#[test]
+fn the_sequence_of_a_new_column_needs_create_on_its_schema() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "ALTER TABLE t OWNER TO bob");
+    let (mut bob, add) =
+        (cluster.login(1, "bob", ""), "ALTER TABLE t ADD n INT GENERATED ALWAYS AS IDENTITY");
+    assert_eq!(code(&mut bob, add), "42501");
+    must(&mut root, "GRANT CREATE ON SCHEMA public TO bob");
+    assert_eq!(code(&mut bob, add), "ok");
+}
