@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
+use crdb_value::system_names::CRDB_INTERNAL;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
@@ -149,8 +150,10 @@ impl Analyzer<'_> {
                 for need in virtual_needs(self.info, self.snapshot, &table) {
                     self.needs.add_shared(self.run_as, need);
                 }
-                self.needs.add_virtual_table(match table.schema {
-                    "crdb_internal" => VirtualVisibility::ByTables,
+                self.needs.add_virtual_table(match (table.schema, table.name) {
+                    (CRDB_INTERNAL, _) | (_, "pg_locks" | "pg_sequences") => {
+                        VirtualVisibility::ByTables
+                    }
                     _ => VirtualVisibility::ByRoles,
                 });
                 let place = (name.pos(), (table.database.clone(), table.schema));

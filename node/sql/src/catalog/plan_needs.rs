@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crdb_value::{Result, SqlError};
 
-use super::acl::{Mask, SELECT};
+use super::acl::{Mask, SELECT, USAGE};
 use super::policy::Policy;
 use super::rights::{Need, Object, Rights, denied};
 use super::role::RoleId;
@@ -40,7 +40,7 @@ pub(crate) enum VirtualVisibility {
     None,
     /// Roles and system privileges, as for sessions and jobs.
     ByRoles,
-    /// The privileges on tables, as for the keys of ranges and locks.
+    /// The privileges on relations, as for the keys of ranges and locks.
     ByTables,
 }
 
@@ -167,12 +167,16 @@ impl PlanNeeds {
 
     /// Whether its virtual tables, which read with the rights `before`, may show less to `rights`.
     fn shows_less(&self, rights: &Rights, before: &Rights) -> bool {
-        let mut tables = rights.catalog().into_iter().flat_map(|it| it.tables.keys());
+        let is_lost = |need: Need| before.allows(need) && !rights.allows(need);
+        let has_lost_relation = |catalog: &Arc<CatalogData>| {
+            catalog.tables.keys().any(|id| is_lost(Need::AllRows(*id)))
+                || catalog.sequences.keys().any(|id| is_lost(Need::relation(*id, SELECT | USAGE)))
+        };
         self.visibility != VirtualVisibility::None
             && (rights.lacks_role_of(before)
                 || before.system().privileges & !rights.system().privileges != 0
                 || self.visibility == VirtualVisibility::ByTables
-                    && tables.any(|id| before.may_read(*id) && !rights.may_read(*id)))
+                    && rights.catalog().is_some_and(has_lost_relation))
     }
 
     fn check_owners(&self, rights: &Rights) -> Result<()> {

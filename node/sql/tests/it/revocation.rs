@@ -482,11 +482,12 @@ fn schedules_of_one_label_belong_to_their_users_and_need_their_connection() {
 fn a_cursor_on_a_virtual_table_stops_when_its_user_loses_a_right() {
     for (right, source) in [
         ("pg_monitor", "pg_stat_activity"),
+        ("USAGE ON SEQUENCE s", "pg_sequences"),
         ("SYSTEM VIEWJOB", "[SHOW JOBS]"),
         ("SELECT ON t", "[SHOW RANGES FROM TABLE t]"),
     ] {
         let (cluster, mut root) = cluster();
-        must(&mut root, &format!("GRANT {right} TO bob"));
+        must(&mut root, &format!("CREATE SEQUENCE s; GRANT {right} TO bob"));
         let mut bob = cluster.login(1, "bob", "");
         must(
             &mut bob,
