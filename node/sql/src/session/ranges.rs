@@ -97,6 +97,8 @@ impl Session {
             .await
             .inspect_err(|error| self.audit_failed_plan(error, &prepared))?
             .into_complete()?;
+        // The query may have slept through a revocation.
+        self.refresh_rights().await?;
         Ok((columns, result.rows))
     }
 

@@ -4,15 +4,20 @@ use crdb_sql::Session;
 use futures::FutureExt as _;
 
 use crate::access::{cluster, code, must};
-use crate::harness::{poll_for, run};
+use crate::harness::{block_on, poll_for, run};
 
 /// Checks that `user` can delay its job only until `revocation`, and can cancel it afterwards.
 fn check_control(root: &mut Session, user: &mut Session, revocation: &str) {
     let id = must(user, "SELECT job_id FROM [SHOW JOBS]").concat();
-    let mut control = |verb: &str| code(user, &format!("{verb} JOB {id}"));
-    assert_eq!(["PAUSE", "RESUME", "PAUSE"].map(&mut control), ["ok"; 3], "{revocation}");
-    must(root, revocation);
-    assert_eq!(["RESUME", "CANCEL"].map(control), ["42501", "ok"], "{revocation}");
+    let control = |verb: &str| code(user, &format!("{verb} JOB {id}"));
+    assert_eq!(["PAUSE", "RESUME", "PAUSE"].map(control), ["ok"; 3], "{revocation}");
+    must(root, "SELECT pg_advisory_lock(1)");
+    let delayed = format!("RESUME JOBS SELECT {id} WHERE pg_advisory_lock(1) IS NOT NULL");
+    let mut delayed = run(user, &delayed).boxed();
+    assert!(poll_for(&mut delayed, 30).is_none());
+    must(root, &format!("{revocation}; SELECT pg_advisory_unlock(1)"));
+    assert_eq!(block_on(delayed).unwrap_err().code.0, "42501", "{revocation}");
+    must(user, &format!("CANCEL JOB {id}"));
 }
 
 #[test]
