@@ -28,6 +28,7 @@ DIFFERENCES = {
 # so a world ends once PostgreSQL has one.
 ORPHANED_GRANTS = """SELECT FROM pg_attribute, aclexplode(attacl) WHERE attacl IS NOT NULL
     AND NOT has_column_privilege(grantor, attrelid, attnum, privilege_type || ' WITH GRANT OPTION')"""
+MEMBERSHIP = re.compile(r"(GRANT|REVOKE) (?!.* ON ).*")
 REVOKE = re.compile(
     r"REVOKE (?P<option>GRANT OPTION FOR )?(?P<privileges>[A-Z, ]+?)(?: \((?P<columns>.*)\))? "
     r"ON (?:SCHEMA )?(?P<name>\S+) FROM (?P<grantee>\w+)"
@@ -237,6 +238,9 @@ def run_world(rng, world, counts):
             if expected_code and re.match(start, sql) and message in expected:
                 counts[f"skipped: {name}"] += 1
                 return False
+        if MEMBERSHIP.fullmatch(sql):
+            # PostgreSQL 15 keeps a session's usable schemas cached until some schema changes.
+            sessions[None][0].cursor().execute("GRANT USAGE ON SCHEMA pg_catalog TO PUBLIC")
         code, found = outcome(sessions[user][1], sql)
         if expected == (0, []) and code == "42501" and joins_unreadable_view(sessions[user][0], sql):
             # PostgreSQL 15 does not check the tables of a view that its planner has proven unneeded.
