@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
 /// The size above which the log file is rotated.
@@ -18,8 +19,12 @@ pub(crate) struct RotatingFile {
 
 impl RotatingFile {
     pub(crate) fn open(path: PathBuf) -> io::Result<Self> {
-        let file = OpenOptions::new().create(true).append(true).open(&path)?;
-        let bytes = file.metadata()?.len();
+        let mut file = OpenOptions::new().create(true).read(true).append(true).open(&path)?;
+        let (bytes, mut last) = (file.metadata()?.len(), *b"\n");
+        // A crash may have left half a line. A full disk must not fail the start here.
+        if bytes > 0 && file.read_exact_at(&mut last, bytes - 1).is_ok() && last != *b"\n" {
+            drop(file.write_all(b"\n"));
+        }
         Ok(Self { path, file, bytes })
     }
 
@@ -39,12 +44,15 @@ impl RotatingFile {
 
 impl Write for RotatingFile {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        // Somebody may have removed or renamed the file. If its directory is gone too, the old one
-        // is all that is left.
-        if !self.path.exists()
-            && let Ok(new) = Self::open(self.path.clone())
-        {
-            *self = new;
+        // Somebody may have removed or renamed the file, or its directory. A removed store is not
+        // created again.
+        if !self.path.exists() {
+            match self.path.parent().map(fs::create_dir) {
+                Some(Err(error)) if error.kind() != io::ErrorKind::AlreadyExists => {
+                    return Err(error);
+                }
+                _ => *self = Self::open(self.path.clone())?,
+            }
         }
         if self.bytes > FILE_BYTES_MAX {
             self.rotate()?;
@@ -70,6 +78,19 @@ mod tests {
         fs::remove_file(&file.path).unwrap();
         file.write_all(b"x").unwrap();
         assert_eq!(fs::read(&file.path).unwrap(), b"x");
+        fs::remove_dir_all(dir.path()).unwrap();
+        file.write_all(b"y").unwrap();
+        assert_eq!(fs::read(&file.path).unwrap(), b"y");
+    }
+
+    #[test]
+    fn a_torn_line_does_not_spoil_the_next() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("crdb.log");
+        for text in ["torn", "a\n", "b\n"] {
+            RotatingFile::open(path.clone()).unwrap().write_all(text.as_bytes()).unwrap();
+        }
+        assert_eq!(fs::read(path).unwrap(), b"torn\na\nb\n");
     }
 
     #[test]
