@@ -45,6 +45,9 @@ pub(super) struct GossipConnection {
     /// calls.
     knows_this_node: bool,
     is_relayed: bool,
+    /// The time at which it is replaced. Only a handshake verifies the peer's certificate, and a
+    /// response makes the peer count as live.
+    expires: Duration,
 }
 
 /// A gossip call to a peer that accepted the connection.
@@ -74,9 +77,13 @@ impl GossipClient {
     ) -> Option<GossipCall> {
         let address = self.view.peer_address(peer)?;
         let is_relayed = self.dialer.has_tunnel(peer);
-        let (mut client, is_known) = match open.filter(|it| it.is_relayed == is_relayed) {
-            Some(open) => (open.client, open.knows_this_node),
-            None => (dial_any(&address.address, &self.dialer).await.ok()?, false),
+        let open = open.filter(|it| it.is_relayed == is_relayed && elapsed() < it.expires);
+        let (mut client, is_known, expires) = match open {
+            Some(open) => (open.client, open.knows_this_node, open.expires),
+            None => {
+                let client = dial_any(&address.address, &self.dialer).await.ok()?;
+                (client, false, elapsed() + self.limits.certificate_grace)
+            }
         };
         let message = self.message_for(peer, &address);
         let message = if is_known { abridge(message) } else { message };
@@ -92,6 +99,7 @@ impl GossipClient {
             client,
             knows_this_node: response.as_ref().is_ok_and(lists),
             is_relayed,
+            expires,
         };
         Some(GossipCall { connection, response, sent, received })
     }
