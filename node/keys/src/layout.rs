@@ -139,6 +139,8 @@ const CONNECTIONS: &[u8] = b"connection/";
 const BACKUP_STATUS: &[u8] = b"backup/status";
 /// Written from `Version::V0_2` on.
 const BACKUP_RECEIPTS: &[u8] = b"backup/receipt/";
+/// Written from `Version::V0_2` on.
+const SITES: &[u8] = b"site/";
 const ZONE_CONFIGS: &[u8] = b"catalog/zone/";
 const CLUSTER: &[u8] = b"cluster/";
 const ZONE_CHANGES: &[u8] = b"catalog/zone-change/";
@@ -198,6 +200,18 @@ pub fn setting_span() -> Span {
 #[must_use]
 pub fn cluster_key(name: &str) -> Key {
     system(&[CLUSTER, name.as_bytes()])
+}
+
+/// The key of the record of `site`.
+#[must_use]
+pub fn site_key(site: &str) -> Key {
+    system(&[SITES, site.as_bytes()])
+}
+
+/// All site records.
+#[must_use]
+pub fn site_span() -> Span {
+    system_prefix_span(SITES)
 }
 
 /// The key of an entry in the event log. `at_nanos` is its Unix time, and `id` distinguishes events

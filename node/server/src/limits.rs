@@ -142,6 +142,14 @@ crdb_settings::limits! {
         /// Attempts at a membership change before the call fails. Each can lose a race with a
         /// heartbeat.
         pub membership_attempts: usize = 20, min 5;
+        /// Timeout for a node with `--site` to join. The member first connects back to it.
+        pub site_join_timeout: Duration = Duration::from_secs(10), min Duration::from_secs(5);
+        /// The largest body of a site record.
+        pub site_record_bytes_max: usize = 128 << 10, min 64 << 10;
+        /// The most site records, including those of removed sites.
+        pub site_records_max: usize = 256, min 32;
+        /// The most targets of one `Probe` call, and the most addresses that are tried for each.
+        pub probe_targets_max: usize = 128, min 64;
         /// Timeout of the probe that a decommission sends to each live node. A node that misses it
         /// counts as down.
         pub probe_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(2);

@@ -126,6 +126,23 @@ pub(crate) struct StartArgs {
     /// Wait for `crdb init` instead of letting the first --join node initialize the cluster
     #[arg(long)]
     no_auto_init: bool,
+    #[command(flatten)]
+    site: SiteArgs,
+}
+
+/// The flags of a node in a cluster of several sites.
+#[derive(Debug, Clone, Default, Args)]
+struct SiteArgs {
+    /// Site whose operator manages this node, in a cluster that spans Kubernetes clusters
+    #[arg(long, value_name = "NAME", value_parser = parse_site)]
+    site: Option<String>,
+    /// Join only the cluster with this id, and never initialize a new one
+    #[arg(long, value_name = "UUID")]
+    expect_cluster_id: Option<uuid::Uuid>,
+}
+
+fn parse_site(text: &str) -> Result<String, &'static str> {
+    crdb_server::check_site_name(text).map(|()| text.to_owned())
 }
 
 #[derive(Debug, Clone)]
@@ -172,22 +189,26 @@ pub(crate) fn run_start(args: StartArgs) -> Result<ExitCode, Failure> {
     }
     let list = JoinList::parse(&args.join)
         .map_err(|error| Failure::bad_flag(format!("invalid value for --join: {error}")))?;
-    run(args.node, StartMode::Join { list, auto_init: !args.no_auto_init })
+    run(args.node, StartMode::Join { list, auto_init: !args.no_auto_init }, args.site)
 }
 
 /// Runs `crdb start-single-node`.
 pub(crate) fn run_single(args: NodeArgs) -> Result<ExitCode, Failure> {
-    run(args, StartMode::SingleNode)
+    run(args, StartMode::SingleNode, SiteArgs::default())
 }
 
 /// The time that `--background` waits, once the node serves, for the replication of a new cluster
 /// or for the check of a restarted store.
 const BACKGROUND_SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
+fn run(args: NodeArgs, mode: StartMode, site: SiteArgs) -> Result<ExitCode, Failure> {
     let security = args.security.config()?;
-    let config =
-        NodeConfig { security, ..config(&args, mode, locality(&args)?, limits::from_env()?) };
+    let config = NodeConfig {
+        security,
+        site: site.site,
+        expected_cluster_id: site.expect_cluster_id.map(|id| id.to_string()),
+        ..config(&args, mode, locality(&args)?, limits::from_env()?)
+    };
     if config.sql_memory_bytes < SQL_MEMORY_MIN {
         let (given, least) = (config.sql_memory_bytes, SQL_MEMORY_MIN >> 20);
         let text = format!(
@@ -277,6 +298,8 @@ fn config(
         locality: inferred
             .map_or(locality, |region| vec![("region".to_owned(), region.to_owned())]),
         locality_inferred: inferred.is_some(),
+        site: None,
+        expected_cluster_id: None,
         security: None,
         cache_bytes: args.cache.of(memory),
         sql_memory_bytes: args.max_sql_memory.of(memory),

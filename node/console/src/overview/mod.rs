@@ -124,6 +124,11 @@ fn node(facts: &Facts, status: &NodeStatus, descriptor: &NodeDescriptor) -> Node
     };
     let silence = facts.now.saturating_sub(Duration::from_nanos(status.updated_at_nanos));
     let (region, zone) = place(&descriptor.locality);
+    let region = match (descriptor.site.as_str(), region.as_str()) {
+        ("", _) => region,
+        (site, "") => format!("site {site}"),
+        (site, region) => format!("site {site} / {region}"),
+    };
     Node {
         id: descriptor.node_id,
         address: descriptor.sql_address.clone(),

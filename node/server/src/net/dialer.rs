@@ -166,7 +166,7 @@ impl Dialer {
 
     /// The timeout for opening a connection. A node's limit is for one round trip; TLS needs two,
     /// and a fallback to plain text three.
-    fn timeout(&self) -> Duration {
+    pub(crate) fn timeout(&self) -> Duration {
         match self.encryption {
             Encryption::Node(_) => self.connect_timeout * 3,
             Encryption::None | Encryption::Client(_) => self.connect_timeout,

@@ -34,6 +34,10 @@ pub struct NodeConfig {
     pub locality: Vec<(String, String)>,
     /// Whether the locality was derived from the advertised host name.
     pub locality_inferred: bool,
+    /// The site whose operator manages the node, in a cluster that has several.
+    pub site: Option<String>,
+    /// The only cluster to which the node may belong. With it, the node never bootstraps.
+    pub expected_cluster_id: Option<String>,
     /// The size of the block cache.
     pub cache_bytes: u64,
     /// The memory budget of SQL statements.

@@ -112,6 +112,20 @@ pub enum NodeError {
         /// That node's cluster id.
         theirs: String,
     },
+    /// The store belongs to another cluster than that of `--expect-cluster-id`.
+    #[error(
+        "the store belongs to cluster {own}, but --expect-cluster-id is {expected}; correct that \
+         flag, or start with an empty --store"
+    )]
+    UnexpectedCluster {
+        /// The store's cluster id.
+        own: String,
+        /// The value of the flag.
+        expected: String,
+    },
+    /// `--site` was given in a cluster whose other nodes may not know sites.
+    #[error("--site needs cluster version 0.2; start without it, and finalize the upgrade first")]
+    SiteUnsupported,
     /// Another process already runs as this node, on this store or a copy of it.
     #[error(
         "another process runs as {node} at {address}, so {store} is in use or is a copy; running \

@@ -24,6 +24,7 @@
 //! | `cluster` | gossip, liveness, the catalog, node ids |
 //! | `queues`, `jobs`, `sql` | range maintenance, cluster maintenance, SQL connections |
 //! | `consistency` | the comparison of replicas |
+//! | `site_records` | the records through which the operators of several sites coordinate |
 //! | `drain` | moving clients and leases to other nodes |
 //! | `process`, `member` | the owners of all of the above |
 //! | `admin`, `services` | the admin, peer, SQL and HTTP services |
@@ -59,6 +60,7 @@ mod planted;
 mod process;
 mod queues;
 mod services;
+pub(crate) mod site_records;
 mod span_configs;
 mod sql;
 mod startup;

@@ -88,7 +88,8 @@ impl Process {
         let (ident, restarted) = stored;
         let (dir, clock) = (Arc::new(dir), hybrid(config.max_offset));
         let incarnation = rand::random::<u64>();
-        let auto_init = matches!(config.mode, StartMode::Join { auto_init: true, .. });
+        let auto_init = matches!(config.mode, StartMode::Join { auto_init: true, .. })
+            && config.expected_cluster_id.is_none();
         let (own, list) = (advertised.rpc.clone(), config.mode.join_list());
         let mut formation = Formation::new(own, list, auto_init, restarted, incarnation, elapsed());
         if let Some(membership) = &ident.member {
@@ -160,6 +161,7 @@ impl Process {
             http_address: self.advertised.http.to_string(),
             locality: self.config.locality.iter().map(tier).collect(),
             locality_inferred: self.config.locality_inferred,
+            site: self.config.site.clone().unwrap_or_default(),
             store_uuid: self.store_uuid.clone(),
             incarnation: self.incarnation,
             build_tag: self.config.build_tag.clone(),

@@ -26,7 +26,7 @@ use crate::security::Credentials;
 /// The dialer and the limits of a node's connections to its peers. It is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct PeerDialer {
-    connections: Dialer,
+    pub(super) connections: Dialer,
     limits: Arc<Limits>,
     /// The advertised address and the tunnel of each peer that has a relay.
     tunnels: Arc<Mutex<HashMap<NodeId, (String, Tunnel)>>>,
@@ -270,6 +270,7 @@ where
 pub async fn call_any<T, F>(
     address: &str,
     dialer: &PeerDialer,
+    timeout: Duration,
     call: impl Fn(PeerClient<Channel>) -> F,
 ) -> Result<T, Status>
 where
@@ -278,7 +279,7 @@ where
     let mut last_error = Status::unavailable(format!("{address} resolves to no address"));
     for target in &dialer.targets(address).await.map_err(Status::unavailable)? {
         let answer = match dial(address, target, dialer).await {
-            Ok(client) => tokio::time::timeout(dialer.limits.call_timeout, call(client)).await,
+            Ok(client) => tokio::time::timeout(timeout, call(client)).await,
             // A connection error must not replace the more informative error of a call.
             Err(error) if last_error.code() == Code::Unavailable => {
                 last_error = Status::unavailable(error);

@@ -33,6 +33,7 @@ pub mod links;
 mod names;
 mod pieces;
 mod ping_link;
+pub(crate) mod probe;
 mod raft_link;
 pub mod service;
 mod snapshot;

@@ -28,7 +28,11 @@ pub(crate) fn select(
             None => tier.value == wanted,
         };
         let is_inside = |node: &&NodeDescriptor| {
-            locality.split(',').all(|it| node.locality.iter().any(|tier| matches(tier, it.trim())))
+            locality.split(',').map(str::trim).all(|wanted| {
+                let is_site =
+                    !node.site.is_empty() && wanted.strip_prefix("site=") == Some(&node.site);
+                is_site || node.locality.iter().any(|tier| matches(tier, wanted))
+            })
         };
         if !members.iter().any(|node| is_inside(&node)) {
             return Err(unknown_locality(locality, members));
@@ -40,7 +44,10 @@ pub(crate) fn select(
 
 fn unknown_locality(locality: &str, members: &[NodeDescriptor]) -> String {
     let tiers = members.iter().flat_map(|node| &node.locality);
-    let known: BTreeSet<_> = tiers.map(|tier| format!("{}={}", tier.key, tier.value)).collect();
+    let mut known: BTreeSet<_> = tiers.map(|tier| format!("{}={}", tier.key, tier.value)).collect();
+    known.extend(
+        members.iter().filter(|it| !it.site.is_empty()).map(|it| format!("site={}", it.site)),
+    );
     match Vec::from_iter(known).join(", ").as_str() {
         "" => format!("no node is in {locality:?}: the nodes were started without --locality"),
         known => format!("no node is in {locality:?}; the nodes are in {known}"),

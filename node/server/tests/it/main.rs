@@ -7,4 +7,5 @@ mod formats;
 mod nodes;
 mod routes;
 mod secure;
+mod sites;
 mod sources;

@@ -83,6 +83,8 @@ pub(crate) fn config(store: &Path, mode: StartMode) -> NodeConfig {
         max_offset: Duration::from_millis(500),
         audit_log: crdb_sql::AuditLog::default(),
         auto_finalize: true,
+        site: None,
+        expected_cluster_id: None,
         build_tag: "v0.1.0".to_owned(),
         limits: limits(),
     }
@@ -97,14 +99,14 @@ pub(crate) async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
 }
 
 /// Returns an address that refuses connections, and the socket that reserves its port.
-fn refusing_address() -> (TcpSocket, Address) {
+pub(crate) fn refusing_address() -> (TcpSocket, Address) {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let port = socket.local_addr().unwrap().port();
     (socket, Address { port, ..any_port() })
 }
 
-fn join(addresses: &[&Address]) -> StartMode {
+pub(crate) fn join(addresses: &[&Address]) -> StartMode {
     let texts: Vec<String> = addresses.iter().map(ToString::to_string).collect();
     StartMode::Join { list: JoinList::parse(&texts).unwrap(), auto_init: false }
 }

@@ -54,7 +54,8 @@ const ALLOWED: &[(&str, &str)] = &[
     (
         "admin",
         "Init Ranges ApplyUser DropUser ApplyDatabase FinalizeUpgrade CheckConsistency Backup \
-         Restore Backups PruneBackups PruneBackupSeries BackupTimes",
+         Restore Backups PruneBackups PruneBackupSeries BackupTimes Probe SiteRecords \
+         UpdateSiteRecord",
     ),
 ];
 

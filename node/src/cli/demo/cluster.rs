@@ -250,6 +250,8 @@ fn configure(layout: &Layout, id: u16, mode: StartMode) -> Result<NodeConfig, Fa
         max_offset: Duration::from_millis(500),
         audit_log: crdb_server::AuditLog::default(),
         auto_finalize: true,
+        site: None,
+        expected_cluster_id: None,
         build_tag: version::build_tag(),
         limits: limits::from_env()?,
     })

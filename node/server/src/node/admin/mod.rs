@@ -16,6 +16,7 @@ mod membership;
 mod ranges;
 pub(super) mod service;
 mod settings;
+mod sites;
 mod survey;
 mod users;
 mod zones;

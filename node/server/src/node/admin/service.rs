@@ -2,7 +2,7 @@
 //!
 //! A call validates its request and then asks for the [`Member`], so an invalid request gets the
 //! same error whether or not the node is running. `Init`, `ClusterStatus`, `Settings`, `Undrain`,
-//! `Certificates` and forwarded drains work without a member.
+//! `Certificates`, `Probe` and forwarded drains work without a member.
 //!
 //! The caller's privileges were checked before a call gets here. Calls that change something are
 //! audited as attempts, before they run, because a client that disconnects cancels its handler.
@@ -22,12 +22,14 @@ use crdb_proto::admin::{
     DrainRequest, DrainResponse, DropUserRequest, DropUserResponse, EnqueueRequest,
     EnqueueResponse, FinalizeUpgradeRequest, FinalizeUpgradeResponse, HistoryRequest,
     HistoryResponse, InitRequest, InitResponse, JobsRequest, JobsResponse, MovesRequest,
-    MovesResponse, PauseJobRequest, PauseJobResponse, PruneBackupSeriesRequest,
-    PruneBackupsRequest, PruneBackupsResponse, RangeDetailsRequest, RangeDetailsResponse,
-    RangesRequest, RangesResponse, RecordedResidencyRequest, RestoreRequest, RestoreResponse,
-    ResumeJobRequest, ResumeJobResponse, SetSettingRequest, SetSettingResponse,
-    SetZoneConfigRequest, SetZoneConfigResponse, SettingsRequest, SettingsResponse, UndrainRequest,
-    UndrainResponse, WhatIfRequest, WhatIfResponse, ZoneConfigsRequest, ZoneConfigsResponse,
+    MovesResponse, PauseJobRequest, PauseJobResponse, ProbeRequest, ProbeResponse,
+    PruneBackupSeriesRequest, PruneBackupsRequest, PruneBackupsResponse, RangeDetailsRequest,
+    RangeDetailsResponse, RangesRequest, RangesResponse, RecordedResidencyRequest, RestoreRequest,
+    RestoreResponse, ResumeJobRequest, ResumeJobResponse, SetSettingRequest, SetSettingResponse,
+    SetZoneConfigRequest, SetZoneConfigResponse, SettingsRequest, SettingsResponse,
+    SiteRecordsRequest, SiteRecordsResponse, UndrainRequest, UndrainResponse,
+    UpdateSiteRecordRequest, UpdateSiteRecordResponse, WhatIfRequest, WhatIfResponse,
+    ZoneConfigsRequest, ZoneConfigsResponse,
 };
 use crdb_sql::JobCommand;
 use futures::FutureExt as _;
@@ -38,8 +40,8 @@ use tonic::{Request, Response, Status};
 use super::backups::HasCollection;
 use super::survey::Surveys;
 use super::{
-    backups, certificates, decommission, drain, history, init, jobs, ranges, settings, survey,
-    users, zones,
+    backups, certificates, decommission, drain, history, init, jobs, ranges, settings, sites,
+    survey, users, zones,
 };
 use crate::decommission::ProgressEstimator;
 use crate::net::caller::{Caller, Principal};
@@ -147,6 +149,12 @@ fn sql_user<T>(request: &Request<T>) -> Result<String, Status> {
 impl Admin for AdminService {
     async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitResponse>, Status> {
         let cluster_id = self.audited(AuditKind::AdminCall, request)?.cluster_id;
+        if let Some(id) = &self.process.config.expected_cluster_id
+            && self.slot.identity().is_none()
+        {
+            let text = format!("this node only joins cluster {id}, because of --expect-cluster-id");
+            return Err(Status::failed_precondition(text));
+        }
         init::init(&self.process.forming, &self.slot, &cluster_id).await.map(Response::new)
     }
 
@@ -468,6 +476,34 @@ impl Admin for AdminService {
     ) -> Result<Response<CertificatesResponse>, Status> {
         let insecure = self.slot.member().map_or(0, |it| it.connections.insecure_sessions());
         Ok(Response::new(certificates::describe(self.process.credentials.as_deref(), insecure)))
+    }
+
+    async fn site_records(
+        &self,
+        _request: Request<SiteRecordsRequest>,
+    ) -> Result<Response<SiteRecordsResponse>, Status> {
+        sites::list(self.member()?).await.map(Response::new)
+    }
+
+    async fn update_site_record(
+        &self,
+        request: Request<UpdateSiteRecordRequest>,
+    ) -> Result<Response<UpdateSiteRecordResponse>, Status> {
+        // Without the body, so that heartbeats count as repetitions.
+        let record = request.get_ref().record.as_ref();
+        let (site, removed) = record.map_or(("", false), |it| (&it.site, it.removed));
+        let message = format!("UpdateSiteRecord {{ site: {site:?}, removed: {removed} }}");
+        let (caller, kind) = (caller(&request)?, AuditKind::RenewedAdminCall);
+        self.process.audit.record(kind, caller.principal.name(), caller.address, &message);
+        Box::pin(sites::update(self.member()?, request.into_inner())).await?;
+        Ok(Response::new(UpdateSiteRecordResponse {}))
+    }
+
+    async fn probe(
+        &self,
+        request: Request<ProbeRequest>,
+    ) -> Result<Response<ProbeResponse>, Status> {
+        sites::probe(&self.process, &self.slot, request.into_inner()).await.map(Response::new)
     }
 
     async fn apply_user(

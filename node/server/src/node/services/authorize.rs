@@ -73,6 +73,10 @@ const ADMIN_CALLS: &[(&str, &[SystemPrivilege])] = &[
     ("PruneBackups", ADMIN_ONLY),
     ("PruneBackupSeries", ADMIN_ONLY),
     ("BackupTimes", ADMIN_ONLY),
+    ("Probe", ADMIN_ONLY),
+    // The records decide which CAs the nodes trust.
+    ("SiteRecords", ADMIN_ONLY),
+    ("UpdateSiteRecord", ADMIN_ONLY),
 ];
 
 /// The calls that the console may make. None of them changes the cluster.

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use crdb_keys::NodeId;
 use crdb_kv::SendError;
+use crdb_proto::admin::ClusterStatusRequest;
 use crdb_proto::kv::NodeDescriptor;
 use crdb_proto::peer::{JoinRequest, JoinResponse};
 use crdb_settings::Version;
@@ -14,8 +15,10 @@ use tracing::info;
 use crate::clock::elapsed;
 use crate::cluster_view::ClusterView;
 use crate::node::cluster::node_ids;
-use crate::node::member::MemberSlot;
+use crate::node::member::{Member, MemberSlot};
 use crate::node::process::Process;
+use crate::node::site_records;
+use crate::peer::admin_call;
 use crate::peer::hello::HelloRefusal;
 use crate::status_detail::{
     CALLER_IS_ADDRESSEE, INVALID_ARGUMENT, OTHER_CLUSTER, OTHER_STORE, OTHER_VERSION, REMOVED,
@@ -44,6 +47,11 @@ pub(super) async fn admit(
         );
         return Err(status(Code::FailedPrecondition, OTHER_CLUSTER, &text, &own.cluster_id));
     }
+    let expected = &request.expected_cluster_id;
+    if !expected.is_empty() && *expected != own.cluster_id {
+        let text = format!("it belongs to cluster {}, not to {expected}", own.cluster_id);
+        return Err(status(Code::FailedPrecondition, OTHER_CLUSTER, &text, &own.cluster_id));
+    }
     if descriptor.store_uuid == process.store_uuid {
         let text = "the caller is this node";
         return Err(status(Code::InvalidArgument, CALLER_IS_ADDRESSEE, text, ""));
@@ -61,6 +69,7 @@ pub(super) async fn admit(
         return Err(status(Code::Unavailable, STARTING, "this node is starting", ""));
     };
     if is_new {
+        Box::pin(check_site(member, &descriptor)).await?;
         let id = node_ids::allocate(
             member.sender.as_ref(),
             &descriptor.store_uuid,
@@ -93,6 +102,40 @@ pub(super) async fn admit(
         now: message.now,
         active_version: message.active_version,
     })
+}
+
+/// Refuses a new node of a removed site, and one that its own address does not lead to. That one
+/// could never get a replica, and may have the address of a node of another site.
+async fn check_site(member: &Member, descriptor: &NodeDescriptor) -> Result<(), Status> {
+    let NodeDescriptor { site, address, .. } = descriptor;
+    if site.is_empty() {
+        return Ok(());
+    }
+    site_records::check_version(member.process.version.get())?;
+    let records = site_records::list(member.sender.as_ref()).await?;
+    let record = records.iter().find(|it| it.site == *site);
+    let view = &member.process.view;
+    let is_unnamed =
+        |it: &NodeDescriptor| it.site.is_empty() && view.removed(NodeId(it.node_id)).is_none();
+    // If the first site were lost now, no operator could remove its unnamed nodes.
+    if record.is_none() && view.descriptors().iter().any(is_unnamed) {
+        return Err(Status::failed_precondition(
+            "a member has no --site yet: convert the first site",
+        ));
+    }
+    if record.is_some_and(|it| it.removed) {
+        let text = format!("site {site} was removed from the cluster");
+        return Err(status(Code::FailedPrecondition, REMOVED, &text, ""));
+    }
+    let response = admin_call(address, &member.process.dialer, |mut client| async move {
+        client.cluster_status(ClusterStatusRequest {}).await
+    });
+    let why = match response.await {
+        Ok(found) if found.answered_by_store_uuid == descriptor.store_uuid => return Ok(()),
+        Ok(_) => "another node has that address".to_owned(),
+        Err(error) => error.message().to_owned(),
+    };
+    Err(Status::failed_precondition(format!("it cannot connect back to {address}: {why}")))
 }
 
 /// Refuses a caller whose node was decommissioned, or whose node id belongs to another store.

@@ -30,6 +30,8 @@ const ANNOUNCE_RETRY: Duration = Duration::from_millis(500);
 pub(super) struct Announcer {
     pub(super) descriptor: NodeDescriptor,
     pub(super) cluster_id: String,
+    /// Whether `--expect-cluster-id` has confirmed the store, so that only an entry can be wrong.
+    pub(super) is_cluster_expected: bool,
     /// The entries of `--join`, except this node.
     pub(super) entries: Vec<Address>,
     pub(super) gossip: Arc<Gossip>,
@@ -41,6 +43,10 @@ pub(super) struct Announcer {
 
 impl Announcer {
     pub(super) async fn run(self) {
+        if self.is_cluster_expected {
+            // The first round would wait for every address of a site that is down.
+            self.forming.join_checked.notify_one();
+        }
         let mut pending = self.entries.clone();
         loop {
             pending = match self.announce_round(pending).await {
@@ -63,6 +69,7 @@ impl Announcer {
             let request = JoinRequest {
                 descriptor: Some(self.descriptor.clone()),
                 cluster_id: self.cluster_id.clone(),
+                expected_cluster_id: String::new(),
             };
             let dialer = self.dialer.clone();
             calls.spawn(async move {
@@ -91,7 +98,7 @@ impl Announcer {
             let detail = detail(&status).unwrap_or_default();
             match detail.reason.as_str() {
                 // The address of a node that is down or gone has been reused.
-                OTHER_CLUSTER if self.lifecycle.is_serving() => {
+                OTHER_CLUSTER if self.lifecycle.is_serving() || self.is_cluster_expected => {
                     let cluster = detail.cluster_id;
                     warn!(%entry, cluster, "ignoring an entry of --join of another cluster");
                 }

@@ -88,13 +88,18 @@ impl FormationDriver<'_> {
         for peer in due {
             self.next_join.remove(&peer);
             let descriptor = Some(self.process.descriptor(NodeId(0)));
-            let request = JoinRequest { descriptor, cluster_id: String::new() };
+            let (config, limits) = (&self.process.config, self.process.limits());
+            let expected_cluster_id = config.expected_cluster_id.clone().unwrap_or_default();
+            let request =
+                JoinRequest { descriptor, cluster_id: String::new(), expected_cluster_id };
+            let timeout =
+                if config.site.is_some() { limits.site_join_timeout } else { limits.call_timeout };
             let dialer = self.process.dialer.clone();
             self.calls.spawn(async move {
                 let address = peer.to_string();
                 // Try the resolved addresses in turn: each successful call would allocate a node
                 // id.
-                let call = call_any(&address, &dialer, |mut client| {
+                let call = call_any(&address, &dialer, timeout, |mut client| {
                     let request = request.clone();
                     async move { client.join(request).await }
                 });
@@ -183,7 +188,12 @@ impl FormationDriver<'_> {
             }
             CallOutcome::Join { peer, outcome } => {
                 self.next_join.insert(peer.clone(), now + JOIN_RETRY);
+                let expected = self.process.config.expected_cluster_id.as_ref();
                 match *outcome {
+                    Ok(response) if expected.is_some_and(|id| *id != response.cluster_id) => {
+                        let text = format!("it belongs to cluster {}", response.cluster_id);
+                        self.on_join_failure(&peer, &Status::failed_precondition(text), now);
+                    }
                     Ok(response) => return self.on_joined(&peer, response).map(Some),
                     Err(status) if is_version_refusal(&status) => {
                         return Err(NodeError::refused(&peer, &status));

@@ -167,6 +167,7 @@ fn spawn_cluster_loops(member: &Member) {
     let announcer = Announcer {
         descriptor: process.descriptor(member.node_id()),
         cluster_id: member.identity.cluster_id.clone(),
+        is_cluster_expected: process.config.expected_cluster_id.is_some(),
         entries: process.join_peers(),
         gossip: Arc::clone(&process.gossip),
         forming: Arc::clone(&process.forming),

@@ -76,6 +76,14 @@ impl Startup {
             }
         };
         let (cluster_id, node_id) = (membership.cluster_id.clone(), NodeId(membership.node_id));
+        if let Some(expected) = process.config.expected_cluster_id.clone()
+            && expected != cluster_id
+        {
+            return Err(NodeError::UnexpectedCluster { own: cluster_id, expected });
+        }
+        if process.config.site.is_some() && !process.version.active.has(Version::V0_2) {
+            return Err(NodeError::SiteUnsupported);
+        }
         if status == StartStatus::Restarted {
             let peers = duplicate_node::peer_statuses(process, node_id).await;
             duplicate_node::check(process, node_id, &peers).await?;

@@ -114,6 +114,8 @@ fn config(store: &Path) -> NodeConfig {
         max_offset: MAX_OFFSET,
         audit_log: crdb_sql::AuditLog::default(),
         auto_finalize: true,
+        site: None,
+        expected_cluster_id: None,
         build_tag: "v0.1.0".to_owned(),
         limits: AllLimits::default(),
     }
