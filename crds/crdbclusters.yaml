@@ -546,6 +546,79 @@ spec:
                 x-kubernetes-list-map-keys:
                 - nodeID
                 x-kubernetes-list-type: map
+              multiCluster:
+                description: Makes this object one site of a database that spans several Kubernetes clusters. topology then lists the regions of all sites, and pools only the nodes of this one.
+                nullable: true
+                properties:
+                  clusterID:
+                    description: The id of the database, from status.clusterID of the first site. Required once a second site is listed. An object that has it never initializes a database.
+                    maxLength: 36
+                    nullable: true
+                    pattern: ^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$
+                    type: string
+                  coordinator:
+                    description: The site that writes zone configurations, settings, databases and users, runs backup schedules, finalizes upgrades and removes sites. It changes once all live sites agree.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  site:
+                    description: The name of this site. It cannot be changed.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  sites:
+                    description: All sites, including this one. Deleting an entry does not remove its site; set its state.
+                    items:
+                      description: One site, as the others reach and trust it.
+                      properties:
+                        caBundle:
+                          description: The CAs that introduce this site, from its status.multiCluster.caBundle. Later CAs travel through the database, so a rotation needs no change here.
+                          maxLength: 16384
+                          type: string
+                        cidrs:
+                          description: The networks of this site's pods, to which the NetworkPolicies of the other sites open the RPC port.
+                          items:
+                            maxLength: 49
+                            type: string
+                          maxItems: 16
+                          type: array
+                        joinHost:
+                          description: A name that resolves to this site's pods, if peerDomain itself does not, as with the Multi-Cluster Services API.
+                          maxLength: 253
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        name:
+                          description: Name of the site.
+                          maxLength: 63
+                          minLength: 1
+                          pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        peerDomain:
+                          description: The domain under which every site resolves this site's pods as POD.peerDomain, for example prod-peers.db.svc.eu.example. Required for an active site.
+                          maxLength: 189
+                          type: string
+                        state:
+                          default: Active
+                          description: 'Active, or Removed: the coordinator revokes the site and decommissions its nodes, provided that none of them is live.'
+                          enum:
+                          - Active
+                          - Removed
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    maxItems: 16
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                required:
+                - coordinator
+                - site
+                - sites
+                type: object
               networkPolicy:
                 default:
                   enabled: true
@@ -1635,9 +1708,9 @@ spec:
             - message: 'profile Production needs volumes: storage.ephemeral must be false'
               rule: 'self.profile != ''Production'' || self.pools.all(p, p.nodes == 0 || !(has(p.storage) ? p.storage.ephemeral : self.nodeDefaults.storage.ephemeral))'
             - message: profile Production needs at least three nodes
-              rule: self.profile != 'Production' || self.pools.map(p, p.nodes).sum() >= 3
+              rule: self.profile != 'Production' || has(self.multiCluster) || self.pools.map(p, p.nodes).sum() >= 3
             - message: profile Production needs nodes in three zones, or nodeDefaults.hostAntiAffinity Required
-              rule: self.profile != 'Production' || !has(self.nodeDefaults.hostAntiAffinity) || self.nodeDefaults.hostAntiAffinity == 'Required' || (has(self.topology) && self.topology.regions.map(r, size(r.zones.filter(z, self.pools.exists(p, p.nodes > 0 && has(p.zone) && p.zone == z)))).sum() >= 3)
+              rule: self.profile != 'Production' || !has(self.nodeDefaults.hostAntiAffinity) || self.pools.all(p, p.nodes == 0) || self.nodeDefaults.hostAntiAffinity == 'Required' || (has(self.topology) && self.topology.regions.map(r, size(r.zones.filter(z, self.pools.exists(p, p.nodes > 0 && has(p.zone) && p.zone == z)))).sum() >= 3)
             - message: every pool's region must be listed in topology.regions
               rule: '!has(self.topology) ? self.pools.all(p, !has(p.region)) : self.pools.all(p, !has(p.region) || self.topology.regions.exists(r, r.name == p.region))'
             - message: every pool's zone must be listed in the zones of its region in topology.regions
@@ -1648,7 +1721,7 @@ spec:
             - message: 'power cannot be Stopped with ephemeral storage: the data would be lost with the pods'
               rule: 'self.power != ''Stopped'' || self.pools.all(p, p.nodes == 0 || !(has(p.storage) ? p.storage.ephemeral : self.nodeDefaults.storage.ephemeral))'
             - message: 'a cluster needs at least one node: pools[].nodes of one pool must be above 0'
-              rule: self.pools.exists(p, p.nodes > 0)
+              rule: self.pools.exists(p, p.nodes > 0) || (has(self.multiCluster) && has(self.multiCluster.clusterID))
           status:
             default:
               observedGeneration: -1
@@ -1828,6 +1901,112 @@ spec:
                 required:
                 - drainingProxies
                 - serving
+                type: object
+              multiCluster:
+                description: The state of spec.multiCluster.
+                nullable: true
+                properties:
+                  caBundle:
+                    description: This site's CAs and certificate names, for its entry in spec.multiCluster.sites.
+                    type: string
+                  closed:
+                    description: Whether this site serves no clients, because it has not joined, or another site still restores the database.
+                    type: boolean
+                  coordinator:
+                    description: The coordinator that the database has recorded.
+                    nullable: true
+                    type: string
+                  lease:
+                    description: The disruption lease, unless it is free.
+                    nullable: true
+                    properties:
+                      purpose:
+                        description: The work for which it is held, such as "restart prod-a-1".
+                        type: string
+                      site:
+                        description: The site that holds it.
+                        type: string
+                    required:
+                    - purpose
+                    - site
+                    type: object
+                  sites:
+                    description: Each site of the spec or of the database, including this one.
+                    items:
+                      description: State of one site.
+                      properties:
+                        cidrs:
+                          description: The networks that it declares for its own pods.
+                          items:
+                            type: string
+                          type: array
+                        heartbeatTime:
+                          description: The last heartbeat of its operator, as of status.observedTime.
+                          format: date-time
+                          nullable: true
+                          type: string
+                        link:
+                          description: The result of the last probe from a node of this object. Absent if none could be made.
+                          nullable: true
+                          properties:
+                            failedStage:
+                              description: A stage of the connection between two sites.
+                              enum:
+                              - DNS
+                              - Route
+                              - TLS
+                              - Identity
+                              - MTU
+                              - Clock
+                              - Membership
+                              nullable: true
+                              type: string
+                            message:
+                              description: The error of that stage.
+                              type: string
+                          type: object
+                        liveNodes:
+                          default: 0
+                          description: The number of those that are live.
+                          format: uint32
+                          minimum: 0.0
+                          type: integer
+                        name:
+                          description: Name of the site.
+                          type: string
+                        nodeIDs:
+                          description: The ids of its nodes that are not decommissioned.
+                          items:
+                            format: uint32
+                            minimum: 0.0
+                            type: integer
+                          type: array
+                        operatorVersion:
+                          description: The version of its operator.
+                          type: string
+                        phase:
+                          description: The state that the database has recorded.
+                          enum:
+                          - Joining
+                          - Active
+                          - Removing
+                          - Removed
+                          type: string
+                        regions:
+                          description: The regions of its pools.
+                          items:
+                            type: string
+                          type: array
+                        versions:
+                          description: The versions of its nodes.
+                          items:
+                            type: string
+                          type: array
+                      required:
+                      - name
+                      - phase
+                      type: object
+                    type: array
                 type: object
               nodeRows:
                 description: The status of each node that the database knows, including decommissioned ones. At most 100 entries.
@@ -2569,6 +2748,10 @@ spec:
           rule: self.spec.tls.mode != 'Disabled' || oldSelf.spec.tls.mode == 'Disabled' || !has(oldSelf.status) || !has(oldSelf.status.clusterID) || !has(oldSelf.status.tls) || oldSelf.status.tls.peers == 'Plaintext'
         - message: 'profile Production needs authenticated clients, and this cluster accepts others: set tls.plaintextClients to Refuse'
           rule: self.spec.profile != 'Production' || oldSelf.spec.profile == 'Production' || has(self.spec.tls.plaintextClients) || !has(oldSelf.status) || !has(oldSelf.status.clusterID) || (has(oldSelf.status.tls) && oldSelf.status.tls.plaintextClients == 'Refuse')
+        - message: multiCluster cannot be removed, and its site cannot be changed
+          rule: '!has(oldSelf.spec.multiCluster) || !has(oldSelf.status) || !has(oldSelf.status.multiCluster) || !has(oldSelf.status.clusterID) || (has(self.spec.multiCluster) && self.spec.multiCluster.site == oldSelf.spec.multiCluster.site)'
+        - message: 'multiCluster.clusterID cannot be removed: this site would initialize a second database'
+          rule: '!has(oldSelf.spec.multiCluster) || !has(oldSelf.spec.multiCluster.clusterID) || (has(oldSelf.status) && has(oldSelf.status.clusterID)) || (has(self.spec.multiCluster) && has(self.spec.multiCluster.clusterID))'
         - message: 'a pool can be removed once its nodes is 0: set that first'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.clusterID) || oldSelf.spec.pools.all(o, o.nodes == 0 || self.spec.pools.exists(p, p.name == o.name))'
         - message: 'region and zone of a pool are immutable: make a new pool'

@@ -9,20 +9,21 @@ mod certificates;
 mod databases;
 mod faults;
 mod settings;
+mod sites;
 mod transport;
 mod upgrade;
+mod view;
 mod zones;
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::Duration;
 
-use crdb_api::names::{RPC_PORT, SlotName};
-use crdb_api::v1alpha1::{Liveness, Membership, RemovalStatus, RemovalVerdict};
+use crdb_api::names::{self, RPC_PORT, SlotName};
+use crdb_api::v1alpha1::{Membership, RemovalStatus, RemovalVerdict};
 use crdb_operator_core::Limits;
 use crdb_operator_core::observed::{
-    ClusterView, DecommissionProgress, MemberView, NodeResponse, Observed, Preflight, RangeCounts,
-    StatementCounts,
+    DecommissionProgress, MemberView, NodeResponse, Observed, Preflight, SiteScope,
 };
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{
@@ -30,12 +31,11 @@ use crdb_proto::admin::{
     DecommissionPreflightResponse, DecommissionProgressRequest, DecommissionRequest,
     DecommissionVerdict, DrainRequest, InitRequest, NodeDeparture, UndrainRequest,
 };
-use crdb_proto::faults::faulty_links;
-use crdb_settings::Version;
 use tonic::transport::{Channel, Endpoint};
 
 pub(crate) use self::databases::apply_database;
 use self::transport::Transport;
+use self::view::{members, membership, node_response};
 
 /// The maximum number of messages kept per node.
 const MESSAGES_MAX: usize = 5;
@@ -51,6 +51,10 @@ pub(crate) struct NodeAddress {
     address: String,
     advertised: String,
     transport: Transport,
+    /// The rule for which nodes of a response are local.
+    scope: SiteScope,
+    /// The end of the address of a pod within its Kubernetes cluster.
+    local_domain: String,
 }
 
 /// The admin API client for all nodes.
@@ -85,6 +89,10 @@ impl NodeAdmin {
     ) -> Option<NodeAddress> {
         let pod = observed.slots.get(slot)?.pod.as_ref()?;
         let mut target = self.plaintext_target(namespace, slot, pod.ip.as_deref()?);
+        target.scope = observed.sites.scope.clone();
+        if let Some(site) = &pod.site {
+            target.advertised = site.address(slot);
+        }
         if pod.security.has_certificates() {
             let root = observed.secrets.as_ref().and_then(|secrets| secrets.root.as_ref());
             target.transport = Transport::tls(root, slot.host(namespace));
@@ -101,7 +109,10 @@ impl NodeAdmin {
             .replace("{cluster}", &slot.cluster)
             .replace("{namespace}", namespace);
         let advertised = format!("{}:{RPC_PORT}", slot.host(namespace));
-        NodeAddress { address, advertised, transport: Transport::Plaintext }
+        let peers = names::peers_service(&slot.cluster);
+        let (scope, local_domain) =
+            (SiteScope::default(), format!("{peers}.{namespace}.svc:{RPC_PORT}"));
+        NodeAddress { address, advertised, transport: Transport::Plaintext, scope, local_domain }
     }
 
     /// Returns the address of the gateway node, which receives a reconcile's admin calls.
@@ -139,7 +150,7 @@ impl NodeAdmin {
             self.verified_status(&mut client, target).await
         };
         match response.await {
-            Ok(response) => node_response(response),
+            Ok(response) => node_response(response, &target.scope, &target.local_domain),
             Err(error) => {
                 tracing::debug!(%error, "a node does not respond");
                 NodeResponse::Unreachable(error.to_string())
@@ -255,10 +266,11 @@ impl NodeAdmin {
         Ok(())
     }
 
-    /// Returns all nodes that the target node currently knows.
+    /// Returns the local nodes that the target node currently knows.
     pub(crate) async fn members(&self, target: &NodeAddress) -> Result<Vec<MemberView>, CallError> {
         let mut client = self.connect(STATUS_CALL, target, self.limits.status_timeout).await?;
-        Ok(members(self.verified_status(&mut client, target).await?.nodes))
+        let nodes = self.verified_status(&mut client, target).await?.nodes;
+        Ok(members(nodes, &target.scope, &target.local_domain).0)
     }
 
     /// Returns a client for any calls, each with a timeout, after verifying the node's identity.
@@ -368,14 +380,6 @@ fn describe_ranges(reason: &str, ranges: u64, some: &[u64]) -> String {
     format!("{ranges} {noun} ({}{more}): {reason}", named.join(", "))
 }
 
-fn membership(membership: admin::Membership) -> Membership {
-    match membership {
-        admin::Membership::Active => Membership::Active,
-        admin::Membership::Decommissioning => Membership::Decommissioning,
-        admin::Membership::Decommissioned => Membership::Decommissioned,
-    }
-}
-
 /// The name of the status RPC, for error messages.
 const STATUS_CALL: &str = "ClusterStatus";
 
@@ -423,97 +427,6 @@ fn error_chain(error: &dyn std::error::Error) -> String {
     text
 }
 
-fn node_response(response: ClusterStatusResponse) -> NodeResponse {
-    if !response.initialized {
-        return NodeResponse::Uninitialized { store_uuid: response.answered_by_store_uuid };
-    }
-    let ranges = response.ranges.map(|ranges| counts(&ranges, &response.nodes));
-    let unread = response.nodes.iter().filter(|node| node.expires_at_nanos == 0);
-    let unread = unread.filter_map(|node| Some(node.descriptor.as_ref()?.node_id)).collect();
-    let mut descriptors = response.nodes.iter().filter_map(|node| node.descriptor.as_ref());
-    let own = descriptors.find(|node| node.node_id == response.answered_by);
-    let newest_version = own.map(|node| Version::from_wire(node.newest_version));
-    let statements = response.answered_by_statements.map(|it| StatementCounts {
-        total: it.total,
-        failed: it.failed,
-        server_errors: it.server_errors,
-    });
-    NodeResponse::Member {
-        node_id: response.answered_by,
-        store_uuid: response.answered_by_store_uuid,
-        view: Box::new(ClusterView {
-            cluster_id: response.cluster_id,
-            active_version: response.active_version,
-            newest_version,
-            statements,
-            nodes: members(response.nodes),
-            unread,
-            ranges,
-        }),
-    }
-}
-
-/// Returns the range counts, ignoring the stale last reports of nodes that are not live.
-fn counts(reported: &admin::RangeCounts, nodes: &[admin::NodeStatus]) -> RangeCounts {
-    let live = || nodes.iter().filter(|node| node.liveness() == admin::Liveness::Live);
-    // If no node counts as live, the database itself has lost quorum.
-    let unavailable = live().map(|node| node.ranges_unavailable).max();
-    // The responding node may not know every range yet.
-    let held = live().map(|node| node.replicas).max().unwrap_or(0);
-    RangeCounts {
-        total: reported.total.max(held),
-        unavailable: unavailable.unwrap_or(reported.unavailable),
-        under_replicated: reported.under_replicated,
-        constraint_violations: reported.constraint_violations,
-    }
-}
-
-/// Converts the nodes of a response. Downtime is measured up to the latest heartbeat of any node,
-/// because the operator's clock may be far off.
-fn members(nodes: Vec<admin::NodeStatus>) -> Vec<MemberView> {
-    let now = nodes.iter().map(|node| node.updated_at_nanos).max().unwrap_or(0);
-    let links = faulty_links(&nodes);
-    nodes.into_iter().filter_map(|node| member(node, &links, now)).collect()
-}
-
-fn member(
-    node: admin::NodeStatus,
-    links: &[(u32, admin::LinkFault)],
-    now: u64,
-) -> Option<MemberView> {
-    let (liveness, membership) = (node.liveness(), membership(node.membership()));
-    let alive = liveness == admin::Liveness::Live;
-    let faults = faults::of(&node, links);
-    let descriptor = node.descriptor?;
-    let downtime = match node.expires_at_nanos {
-        // The liveness record was never read, so the downtime is unknown.
-        0 => Duration::ZERO,
-        _ if alive => Duration::ZERO,
-        at => Duration::from_nanos(now.saturating_sub(at)),
-    };
-    Some(MemberView {
-        node_id: descriptor.node_id,
-        address: descriptor.address,
-        store_uuid: descriptor.store_uuid,
-        version: descriptor.build_tag,
-        liveness: match liveness {
-            admin::Liveness::Live => Liveness::Live,
-            admin::Liveness::Suspect => Liveness::Suspect,
-            admin::Liveness::Dead => Liveness::Dead,
-            admin::Liveness::Unknown => Liveness::Unknown,
-        },
-        downtime,
-        membership,
-        draining: node.draining,
-        replicas: node.replicas,
-        // A node that is not live holds no leases, whatever it last reported.
-        leases: if alive { node.leases } else { 0 },
-        used_bytes: node.used_bytes,
-        damaged: node.damaged,
-        faults,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -553,40 +466,6 @@ mod tests {
         // A verdict that this version does not know counts as a refusal.
         let unknown = preflight_result(&DecommissionPreflightResponse::default());
         assert_eq!(unknown.status.verdict, RemovalVerdict::Refused);
-    }
-
-    #[test]
-    fn the_last_report_of_a_down_node_is_ignored() {
-        let node = |id: u32, liveness: admin::Liveness, unavailable: u64| admin::NodeStatus {
-            descriptor: Some(crdb_proto::kv::NodeDescriptor { node_id: id, ..Default::default() }),
-            liveness: liveness.into(),
-            updated_at_nanos: if liveness == admin::Liveness::Live { 10_000_000_000 } else { 1 },
-            expires_at_nanos: 7_000_000_000,
-            replicas: 4,
-            leases: 4,
-            ranges_unavailable: unavailable,
-            ..Default::default()
-        };
-        let response = |nodes: Vec<admin::NodeStatus>| {
-            let ranges = admin::RangeCounts { total: 3, unavailable: 3, ..Default::default() };
-            let response = ClusterStatusResponse {
-                initialized: true,
-                nodes,
-                ranges: Some(ranges),
-                ..ClusterStatusResponse::default()
-            };
-            let response = node_response(response);
-            let view = response.view().unwrap();
-            let nodes = view.nodes.iter().map(|node| (node.leases, node.downtime.as_secs()));
-            let ranges = view.ranges.unwrap();
-            (nodes.collect::<Vec<_>>(), ranges.total, ranges.unavailable)
-        };
-        use admin::Liveness::{Live, Suspect};
-        let found = response(vec![node(1, Live, 0), node(2, Suspect, 3)]);
-        assert_eq!(found, (vec![(4, 0), (0, 3)], 4, 0));
-        // Without a live node there is no current time to measure downtime against.
-        let found = response(vec![node(1, Suspect, 1), node(2, Suspect, 3)]);
-        assert_eq!(found, (vec![(0, 0), (0, 0)], 3, 3));
     }
 
     #[test]

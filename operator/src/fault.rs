@@ -17,6 +17,8 @@ pub(crate) enum FaultPoint {
     Observed,
     /// After applying the objects.
     Applied,
+    /// After writing one site record.
+    SiteRecordWritten,
     /// After recording a step and before executing it.
     Recorded,
     /// After executing a step and before writing the status.

@@ -39,6 +39,11 @@ pub const SETTINGS_APPLIED: &str = "SettingsApplied";
 /// The operator's chart allows all that the spec uses. Present only while it is False, for a
 /// cluster that keeps what it had before.
 pub const SPEC_ALLOWED: &str = "SpecAllowed";
+/// This site reaches every other, and all operators report. Absent without spec.multiCluster.
+pub const SITES_CONNECTED: &str = "SitesConnected";
+/// The sites and the coordinator are as declared, and the specs of all sites agree. Absent without
+/// spec.multiCluster.
+pub const SITES_IN_SYNC: &str = "SitesInSync";
 
 /// The SQL user of a CrdbUser exists, and its Secret is up to date.
 pub const LOGIN_READY: &str = "LoginReady";

@@ -99,6 +99,8 @@ pub const ANNOTATION_SETTINGS: &str = "crdb.dev/cluster-settings";
 /// The use of TLS by the node of a volume: Disabled, Optional or Required. A cluster that adopts
 /// the volume must not have less.
 pub const ANNOTATION_SECURITY: &str = "crdb.dev/security";
+/// The site of the node of a volume. A cluster that adopts the volume must declare the same.
+pub const ANNOTATION_SITE: &str = "crdb.dev/site";
 /// Marks the volumes of a cluster that starts from a backup, until that is restored.
 pub const ANNOTATION_AWAITS_RESTORE: &str = "crdb.dev/awaits-restore";
 

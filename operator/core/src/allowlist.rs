@@ -11,7 +11,7 @@ use std::str::FromStr;
 
 use crdb_api::CrdbCluster;
 use crdb_api::conditions::{self, State};
-use crdb_api::v1alpha1::Tls;
+use crdb_api::v1alpha1::CrdbClusterSpec;
 
 use crate::observed::Observed;
 use crate::privilege::{Privilege, PrivilegeKind, issuer_name};
@@ -83,7 +83,7 @@ impl Allowlist {
         let (mut refused, mut kept) = (Vec::new(), Vec::new());
         for privilege in wanted.iter().filter(|it| !self.allows(namespace, it)) {
             let is_in_use = match privilege.kind {
-                PrivilegeKind::Issuer => is_requested(tls, observed),
+                PrivilegeKind::Issuer => is_requested(&desired.spec, observed),
                 _ => observed.slots.values().any(|view| view.privileges.contains(privilege)),
             };
             let entry =
@@ -107,19 +107,22 @@ impl Allowlist {
     /// Certificate, or no issuer.
     pub fn confine(&self, cluster: &CrdbCluster, observed: &Observed) -> CrdbCluster {
         let mut cluster = cluster.clone();
-        if self.lacks_issuer(&cluster) && !is_requested(&cluster.spec.tls, observed) {
+        if self.lacks_issuer(&cluster) && !is_requested(&cluster.spec, observed) {
             let (tls, existing) = (&mut cluster.spec.tls, observed.certificate_request.clone());
             tls.issuer_ref = existing.as_ref().map(|it| it.issuer.clone());
             let existing = existing.unwrap_or_default();
             tls.extra_dns_names = existing.dns_names;
             tls.extra_ip_addresses = existing.ip_addresses;
+            cluster.spec.multi_cluster = None;
         }
         cluster
     }
 }
 
-/// Whether the nodes' Certificate already has the issuer and all extra names of `tls`.
-fn is_requested(tls: &Tls, observed: &Observed) -> bool {
+/// Whether the nodes' Certificate already has the issuer and all extra names of `spec`.
+fn is_requested(spec: &CrdbClusterSpec, observed: &Observed) -> bool {
+    let (tls, mut site_hosts) =
+        (&spec.tls, spec.multi_cluster.iter().flat_map(crate::sites::own_hosts));
     let Some(existing) = &observed.certificate_request else { return false };
     // The Certificate has the canonical form of each address.
     let has_address = |text: &String| {
@@ -127,6 +130,7 @@ fn is_requested(tls: &Tls, observed: &Observed) -> bool {
     };
     tls.issuer_ref.as_ref().map(issuer_name) == Some(issuer_name(&existing.issuer))
         && tls.extra_dns_names.iter().all(|name| existing.dns_names.contains(name))
+        && site_hosts.all(|name| existing.dns_names.contains(&name))
         && tls.extra_ip_addresses.iter().all(has_address)
 }
 

@@ -303,6 +303,10 @@ fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
             )
         }
         conditions::SETTINGS_APPLIED => (true, condition.reason == "SettingRejected"),
+        conditions::SITES_CONNECTED | conditions::SITES_IN_SYNC => {
+            let is_planned = matches!(condition.reason.as_str(), "Joining" | "RemovingSite");
+            (!is_planned, condition.status == "False" && condition.reason != "SpecInvalid")
+        }
         conditions::SPEC_ALLOWED => (true, !holds),
         _ => (false, false),
     };

@@ -86,6 +86,19 @@ crdb_settings::limits! {
         /// The number of statements below which a canary's error rate is not judged.
         pub canary_statements_min: u64 = 100, min 1;
 
+        // Sites.
+        /// The requeue delay of a settled site. No watch reports a change of the site records.
+        pub site_poll_interval: Duration = Duration::from_secs(5), min MIN;
+        /// The interval at which a node probes the other sites.
+        pub site_probe_interval: Duration = Duration::from_secs(10), min MIN;
+        /// The interval at which an unchanged site record is written again.
+        pub site_heartbeat: Duration = Duration::from_secs(30), min MIN;
+        /// The time without a heartbeat after which another site may acquire the disruption lease.
+        /// Two thirds of it must exceed `reconcile_timeout`.
+        pub site_expiry: Duration = Duration::from_secs(300), min Duration::from_secs(1);
+        /// The time for which a site without work holds the disruption lease, for evictions.
+        pub lease_turn: Duration = Duration::from_secs(30), min MIN;
+
         // Backups.
         /// The interval at which a backup or restore is polled until it has ended.
         pub job_poll_interval: Duration = Duration::from_secs(5), min MIN;
@@ -164,6 +177,13 @@ crdb_settings::limits! {
         pub proxy_reload_timeout: Duration = Duration::from_secs(10), min MIN;
         /// The interval at which the smoke test checks its cluster.
         pub smoke_test_poll_interval: Duration = Duration::from_secs(1), min MIN;
+    }
+}
+
+impl Limits {
+    /// Returns the time without a heartbeat after which a site's operator counts as silent.
+    pub(crate) fn site_silence(&self) -> Duration {
+        self.site_expiry / 3
     }
 }
 

@@ -7,7 +7,7 @@ use crdb_api::v1alpha1::{
 };
 
 /// The smallest number of failure domains that keeps a quorum when one of them fails.
-const DOMAINS_MIN: u32 = 3;
+pub(crate) const DOMAINS_MIN: u32 = 3;
 
 /// Returns the violated requirements, each with its field. There are none in the profile Dev.
 pub(crate) fn violations(spec: &CrdbClusterSpec) -> Vec<String> {
@@ -40,11 +40,15 @@ pub(crate) fn violations(spec: &CrdbClusterSpec) -> Vec<String> {
             require(&field(pool.storage.is_some(), "storage.ephemeral"), "volumes");
         }
     }
-    if spec.pools.iter().map(|pool| pool.nodes).sum::<u32>() < DOMAINS_MIN {
+    // The nodes of several sites are counted for the condition SitesInSync.
+    if spec.pools.iter().map(|pool| pool.nodes).sum::<u32>() < DOMAINS_MIN
+        && spec.multi_cluster.is_none()
+    {
         require("spec.pools", "at least three nodes");
     }
     let is_spread = u32::try_from(zones.len()).is_ok_and(|zones| zones >= DOMAINS_MIN);
-    if !is_spread && spec.host_anti_affinity() != HostAntiAffinity::Required {
+    let has_nodes = spec.pools.iter().any(|pool| pool.nodes > 0);
+    if has_nodes && !is_spread && spec.host_anti_affinity() != HostAntiAffinity::Required {
         require("spec.nodeDefaults.hostAntiAffinity", "Required, or nodes in three zones");
     }
     // Pools that share the defaults report the same violation.

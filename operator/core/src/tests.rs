@@ -6,6 +6,7 @@ mod issuer;
 mod released;
 mod script;
 mod simulation;
+mod sites;
 
 use script::run_script;
 use test_each_file::test_each_path;

@@ -14,8 +14,10 @@ use crdb_api::v1alpha1::{
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
+use crate::dns::is_dns_label;
+pub use crate::dns::is_dns_name;
 use crate::node_pod::{CERTS_VOLUME, GRACE_PERIOD_SECONDS};
-use crate::{declared_settings, pod_template, production, quantity};
+use crate::{declared_settings, pod_template, production, quantity, sites};
 
 /// A validated cluster spec, with the identity of its object.
 #[derive(Clone, Debug)]
@@ -43,6 +45,16 @@ impl Desired {
     pub fn pool(&self, name: &str) -> Option<&Pool> {
         self.spec.pools.iter().find(|pool| pool.name == name)
     }
+
+    /// Whether the nodes only ever join a database that exists.
+    pub(crate) fn joins(&self) -> bool {
+        joins(&self.spec)
+    }
+}
+
+/// Implements [`Desired::joins`] for a spec that may be invalid.
+pub(crate) fn joins(spec: &CrdbClusterSpec) -> bool {
+    spec.multi_cluster.as_ref().is_some_and(|sites| sites.cluster_id.is_some())
 }
 
 /// Validates the spec. The error lists every violation with its field.
@@ -57,6 +69,7 @@ pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
         ));
     }
     violations.extend(production::violations(spec));
+    violations.extend(sites::violations(spec));
     check_tls(&spec.tls, &mut violations);
     check_balancer(&spec.load_balancer, &mut violations);
     check_service(&spec.load_balancer.service, &spec.tls, &mut violations);
@@ -208,7 +221,7 @@ fn check_storage(spec: &CrdbClusterSpec, violations: &mut Vec<String>) {
 }
 
 fn check_pools(spec: &CrdbClusterSpec, violations: &mut Vec<String>) {
-    if spec.pools.iter().all(|pool| pool.nodes == 0) {
+    if spec.pools.iter().all(|pool| pool.nodes == 0) && !joins(spec) {
         violations.push("spec.pools: at least one node is needed".to_owned());
     }
     for (index, pool) in spec.pools.iter().enumerate() {
@@ -335,27 +348,4 @@ fn find_unknown_fields(
         }
         _ => {}
     }
-}
-
-fn is_dns_label(name: &str) -> bool {
-    let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    name.starts_with(|c: char| c.is_ascii_lowercase())
-        && name.chars().all(allowed)
-        && !name.ends_with('-')
-}
-
-/// Whether a name can be put into a certificate: DNS labels, of which the first may be `*`. A last
-/// label of digits would be read as an IP address.
-pub fn is_dns_name(name: &str) -> bool {
-    let is_label = |label: &str| {
-        let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        (1..=63).contains(&label.len())
-            && label.chars().all(allowed)
-            && !label.starts_with('-')
-            && !label.ends_with('-')
-    };
-    let last = name.rsplit('.').next().unwrap_or_default();
-    name.len() <= 253
-        && name.strip_prefix("*.").unwrap_or(name).split('.').all(is_label)
-        && !last.chars().all(|c| c.is_ascii_digit())
 }

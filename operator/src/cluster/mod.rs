@@ -12,6 +12,7 @@ mod health_poll;
 mod object;
 mod observe;
 mod reconcile;
+mod site_bundle;
 mod state;
 mod teardown;
 

@@ -8,10 +8,11 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crdb_api::v1alpha1::{Liveness, Membership};
+use crdb_api::v1alpha1::{Liveness, Membership, SiteLink};
 use crdb_operator_core::build::Objects;
 use crdb_operator_core::observed::{ClusterView, MachineLabels, Preflight, RepairProgress};
 use crdb_operator_core::outcome::Applied;
+use crdb_operator_core::planner::ProbeTarget;
 use kube::ResourceExt;
 use tokio::time::Instant;
 
@@ -83,6 +84,7 @@ pub(super) struct ClusterState {
     unavailable_since: Option<Instant>,
     pub(super) repair: RepairProgress,
     pub(super) preflights: Option<CachedPreflights>,
+    pub(super) probes: Option<CachedProbes>,
     /// The labels of machines, each with the time at which they were read.
     pub(super) machines: BTreeMap<String, (Instant, MachineLabels)>,
     /// The time at which all declared databases were last applied.
@@ -103,6 +105,14 @@ impl ClusterState {
         self.unavailable_since = since;
         since.map_or(Duration::ZERO, |since| since.elapsed())
     }
+}
+
+/// The results of the last probes of the sites.
+#[derive(Clone)]
+pub(super) struct CachedProbes {
+    pub(super) at: Instant,
+    pub(super) targets: Vec<ProbeTarget>,
+    pub(super) links: BTreeMap<String, Vec<SiteLink>>,
 }
 
 /// Preflight results for nodes that are not being decommissioned.
@@ -158,10 +168,14 @@ pub(super) struct HealthSummary {
 impl HealthSummary {
     pub(super) fn of(view: &ClusterView) -> HealthSummary {
         let nodes = view.nodes.iter();
+        let remote = view.remote.iter().map(|n| (n.node_id, n.liveness, n.membership, n.draining));
         let faults = view.nodes.iter().map(|node| &node.faults);
         let ranges = view.ranges.unwrap_or_default();
         HealthSummary {
-            nodes: nodes.map(|n| (n.node_id, n.liveness, n.membership, n.draining)).collect(),
+            nodes: nodes
+                .map(|n| (n.node_id, n.liveness, n.membership, n.draining))
+                .chain(remote)
+                .collect(),
             faults: faults.map(|it| (it.slowness.is_some(), it.sheds, it.links.len())).collect(),
             available: ranges.unavailable == 0,
             replicated: ranges.under_replicated == 0,

@@ -92,6 +92,19 @@ async fn act(
                 .await?;
             return Ok(update.change.is_some());
         }
+        Plan::SecretOnly(login) => {
+            let user = object.user.clone();
+            let status =
+                match Box::pin(write_secret(ctx, &user, cluster(), observed.stored.own(), *login))
+                    .await?
+                {
+                    Ok(credential) => core::secret_only(&user, &credential, &now(), &ctx.limits),
+                    Err(why) => {
+                        core::waiting(&user, &Reason::ReconcileError.with(why), &now(), &ctx.limits)
+                    }
+                };
+            object.report(&status).await?;
+        }
         Plan::Drop { must_succeed } => match Box::pin(drop_user(ctx, object, cluster())).await? {
             Some(problem) if must_succeed => wait(ctx, object, &problem).await?,
             Some(_) => release(object, "this CrdbUser does not manage it").await?,

@@ -12,6 +12,7 @@ mod backup_storage;
 mod balancer;
 mod database;
 mod departure;
+mod multi_cluster;
 mod nodes;
 mod power;
 mod replication;
@@ -40,6 +41,10 @@ pub use departure::{
     NodeMaintenance, VictimRule,
 };
 use kube::{CustomResource, KubeSchema};
+pub use multi_cluster::{
+    DisruptionLeaseStatus, LinkStage, MultiCluster, MultiClusterStatus, Site, SiteLink, SitePhase,
+    SiteState, SiteStatus,
+};
 pub use nodes::{
     ALLOWED_FLAGS, AutoGrow, DataVolume, ExtraArgs, FREE_FLAGS, HostAntiAffinity,
     LABEL_TOPOLOGY_REGION, LABEL_TOPOLOGY_ZONE, NodeDefaults, PodTemplate, Pool, RESERVED_FLAGS,
@@ -141,6 +146,19 @@ pub const POOL_NAME_MAX: usize = 20;
          (has(oldSelf.status.tls) && oldSelf.status.tls.plaintextClients == 'Refuse')",
         "profile Production needs authenticated clients, and this cluster accepts others: set tls.plaintextClients to Refuse"
     ),
+    validation = (
+        "!has(oldSelf.spec.multiCluster) || !has(oldSelf.status) || \
+         !has(oldSelf.status.multiCluster) || !has(oldSelf.status.clusterID) || \
+         (has(self.spec.multiCluster) && \
+         self.spec.multiCluster.site == oldSelf.spec.multiCluster.site)",
+        "multiCluster cannot be removed, and its site cannot be changed"
+    ),
+    validation = (
+        "!has(oldSelf.spec.multiCluster) || !has(oldSelf.spec.multiCluster.clusterID) || \
+         (has(oldSelf.status) && has(oldSelf.status.clusterID)) || \
+         (has(self.spec.multiCluster) && has(self.spec.multiCluster.clusterID))",
+        "multiCluster.clusterID cannot be removed: this site would initialize a second database"
+    ),
     // The id is recorded just before the bootstrap, and so earlier than the condition.
     validation = (
         "!has(oldSelf.status) || !has(oldSelf.status.clusterID) || \
@@ -190,11 +208,13 @@ pub const POOL_NAME_MAX: usize = 20;
         "profile Production needs volumes: storage.ephemeral must be false"
     ),
     validation = (
-        "self.profile != 'Production' || self.pools.map(p, p.nodes).sum() >= 3",
+        "self.profile != 'Production' || has(self.multiCluster) || \
+         self.pools.map(p, p.nodes).sum() >= 3",
         "profile Production needs at least three nodes"
     ),
     validation = (
         "self.profile != 'Production' || !has(self.nodeDefaults.hostAntiAffinity) || \
+         self.pools.all(p, p.nodes == 0) || \
          self.nodeDefaults.hostAntiAffinity == 'Required' || (has(self.topology) && \
          self.topology.regions.map(r, size(r.zones.filter(z, \
          self.pools.exists(p, p.nodes > 0 && has(p.zone) && p.zone == z)))).sum() >= 3)",
@@ -225,7 +245,8 @@ pub const POOL_NAME_MAX: usize = 20;
         "power cannot be Stopped with ephemeral storage: the data would be lost with the pods"
     ),
     validation = (
-        "self.pools.exists(p, p.nodes > 0)",
+        "self.pools.exists(p, p.nodes > 0) || \
+         (has(self.multiCluster) && has(self.multiCluster.clusterID))",
         "a cluster needs at least one node: pools[].nodes of one pool must be above 0"
     )
 )]
@@ -322,6 +343,10 @@ pub struct CrdbClusterSpec {
     /// cluster that already exists is not changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreSource>,
+    /// Makes this object one site of a database that spans several Kubernetes clusters. topology
+    /// then lists the regions of all sites, and pools only the nodes of this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub multi_cluster: Option<MultiCluster>,
 }
 
 impl Default for CrdbClusterSpec {
@@ -350,6 +375,7 @@ impl Default for CrdbClusterSpec {
             network_policy: NetworkPolicySpec::default(),
             service_account: None,
             restore: None,
+            multi_cluster: None,
         }
     }
 }
@@ -371,6 +397,24 @@ impl CrdbClusterSpec {
     /// Returns the pool's storage settings, or the defaults if it has none.
     pub fn storage_of<'a>(&'a self, pool: &'a Pool) -> &'a Storage {
         pool.storage.as_ref().unwrap_or(&self.node_defaults.storage)
+    }
+}
+
+impl CrdbCluster {
+    /// Whether this object writes what the whole database shares. That holds without
+    /// `spec.multiCluster`, and for the site that the database has recorded as the coordinator.
+    pub fn is_coordinator(&self) -> bool {
+        let sites = self.status.as_ref().and_then(|status| status.multi_cluster.as_ref());
+        let recorded = sites.and_then(|sites| sites.coordinator.as_ref());
+        self.spec.multi_cluster.as_ref().is_none_or(|spec| recorded == Some(&spec.site))
+    }
+
+    /// Returns the coordinator if it is another site: the recorded one, or else the declared one.
+    pub fn remote_coordinator(&self) -> Option<&str> {
+        let spec = self.spec.multi_cluster.as_ref()?;
+        let recorded =
+            self.status.as_ref().and_then(|it| it.multi_cluster.as_ref()?.coordinator.as_deref());
+        Some(recorded.unwrap_or(&spec.coordinator)).filter(|it| *it != spec.site)
     }
 }
 

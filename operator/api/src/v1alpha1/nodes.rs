@@ -215,7 +215,8 @@ pub const RESERVED_FLAGS: [&str; 18] = [
 /// Whether a flag of `crdb start`, with or without a value, is reserved for the operator.
 pub fn is_reserved_flag(flag: &str) -> bool {
     let name = flag.trim_start_matches('-').split('=').next().unwrap_or_default();
-    let prefixes = ["accept-", "advertise-", "audit-", "external-io-", "http-", "no-auto-"];
+    let prefixes =
+        ["accept-", "advertise-", "audit-", "expect-", "external-io-", "http-", "no-auto-", "site"];
     RESERVED_FLAGS.contains(&name) || prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 

@@ -45,6 +45,9 @@ pub struct CrdbClusterStatus {
     /// The state of spec.restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<super::InitialRestoreStatus>,
+    /// The state of spec.multiCluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub multi_cluster: Option<super::MultiClusterStatus>,
     /// State of each entry of spec.clusterSettings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cluster_settings: Vec<SettingStatus>,

@@ -12,10 +12,12 @@ const HARMLESS_RULES: &[&str] = &[
     "region and zone of a pool",
     "needs loadBalancerSourceRanges",
     "profile Production needs",
+    "a cluster needs at least one node",
     "extraArgs.set takes",
     "extraArgs.unset takes",
     // Rules about new fields and modes.
     "tls.",
+    "multiCluster",
     "power cannot be Stopped",
     "loadBalancerClass belong to",
     "owner and dialect of a database",

@@ -271,8 +271,12 @@ fn check_regions(source: &CrdbClusterSpec, drill: &Drill) -> Result<(), Problem>
     let regions = |pools: &[Pool]| -> BTreeSet<String> {
         pools.iter().filter(|it| it.nodes > 0).filter_map(|it| it.region.clone()).collect()
     };
-    let missing = Vec::from_iter(&regions(&source.pools) - &regions(&drill.pools));
-    if missing.is_empty() || drill.pools.is_empty() || drill.skip_zone_configs {
+    let mut needed = regions(&source.pools);
+    let of_sites = source.topology.iter().filter(|_| source.multi_cluster.is_some());
+    needed.extend(of_sites.flat_map(|it| &it.regions).map(|region| region.name.clone()));
+    let pools = if drill.pools.is_empty() { &source.pools } else { &drill.pools };
+    let missing = Vec::from_iter(&needed - &regions(pools));
+    if missing.is_empty() || drill.skip_zone_configs {
         return Ok(());
     }
     Err(Reason::RegionsMissing.with(format!(
@@ -332,5 +336,6 @@ fn scratch_spec(source: &CrdbCluster, drill: &Drill) -> CrdbClusterSpec {
         load_balancer: Default::default(),
         reconcile: Default::default(),
         restore: None,
+        multi_cluster: None,
     }
 }

@@ -31,9 +31,17 @@ impl SchedulePlanner<'_> {
             None => current.clone(),
         };
         let Problem { reason, message } = ready.1.clone();
+        // The schedule is as declared, but only the coordinator's knows the state of the backups.
+        let (ready, current, drill) = match reason {
+            Reason::NotCoordinator => {
+                ((State::True, ready.1.clone()), (State::Unknown, ready.1), None)
+            }
+            _ => (ready, current, drill),
+        };
         let (next, delay) = (self.next_backup(), self.requeue_after());
         let (generation, now) = (self.schedule.metadata.generation, time_of(self.observed.now));
         let mut status = self.status;
+        status.newest_restorable_time.take_if(|_| reason == Reason::NotCoordinator);
         (status.observed_generation, status.next_schedule_time) = (generation, next.map(time_of));
         status.conditions.retain(|it| it.type_ != DRILL_PASSED || drill.is_some());
         let all = [

@@ -29,6 +29,7 @@ pub enum Reason {
     NoBackup,
     NoDrill,
     NodesTooOld,
+    NotCoordinator,
     Overdue,
     ReconcileError,
     RegionsMissing,
@@ -79,6 +80,7 @@ impl Reason {
         Reason::NoBackup,
         Reason::NoDrill,
         Reason::NodesTooOld,
+        Reason::NotCoordinator,
         Reason::Overdue,
         Reason::ReconcileError,
         Reason::RegionsMissing,
@@ -98,7 +100,7 @@ impl Reason {
     /// Returns the meaning of the reason for a deployer.
     pub fn class(self) -> Class {
         match self {
-            Reason::Succeeded => Class::Current,
+            Reason::NotCoordinator | Reason::Succeeded => Class::Current,
             Reason::Cancelling
             | Reason::NoBackup
             | Reason::NoDrill

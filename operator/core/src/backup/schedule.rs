@@ -202,6 +202,17 @@ impl<'a> SchedulePlanner<'a> {
 
     pub(super) fn check_cluster(&self) -> Result<(), Problem> {
         let (name, cluster) = (&self.schedule.spec.cluster, self.observed.cluster.as_ref());
+        if let Some(site) = cluster.and_then(CrdbCluster::remote_coordinator) {
+            let list =
+                cluster.and_then(|it| it.status.as_ref()).map_or(&[][..], |it| &it.conditions);
+            if !conditions::is_true(list, conditions::SITES_CONNECTED) {
+                let text =
+                    format!("the coordinator {site} may take no backups: see SitesConnected");
+                return Err(Reason::ClusterNotReady.with(text));
+            }
+            let text = format!("only the coordinator runs schedules: see this one at site {site}");
+            return Err(Reason::NotCoordinator.with(text));
+        }
         usable_cluster(name, cluster, "")?;
         let status = cluster.and_then(|cluster| cluster.status.as_ref());
         match status.is_some_and(|it| conditions::is_true(&it.conditions, conditions::AVAILABLE)) {

@@ -44,7 +44,7 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
     ];
     if desired.spec.network_policy.enabled {
         let egress = plan.restricted_egress;
-        let nodes = policy::node_policy(desired, operator, egress.nodes);
+        let nodes = policy::node_policy(desired, operator, &plan.sites.remote_cidrs, egress.nodes);
         apply.push(Object::NetworkPolicy(Box::new(nodes)));
         if plan.balancer.endpoints.is_some() {
             let proxies = policy::proxy_policy(desired, egress.proxies);
@@ -61,7 +61,9 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
     let options = slot::PodOptions {
         grace_seconds,
         security: plan.security,
-        is_upgrading: plan.upgrade.phase.is_some(),
+        site: plan.sites.node_site.as_ref(),
+        // The coordinator finalizes for all sites.
+        holds_finalization: plan.upgrade.phase.is_some() || plan.sites.node_site.is_some(),
         is_stopped: plan.power.has_no_pods,
     };
     if let Some(planned) = &plan.upgrade.preflight {

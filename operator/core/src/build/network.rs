@@ -42,7 +42,7 @@ pub(super) fn peers_service(desired: &Desired) -> Service {
 /// data of its backup.
 pub(super) fn client_selector(desired: &Desired, plan: &Plan) -> BTreeMap<String, String> {
     let mut selector = keys::serving_selector(&desired.name, plan.balancer.serving);
-    if plan.restore.is_pending {
+    if plan.restore.is_pending || plan.sites.is_closed {
         selector.insert(keys::LABEL_CLOSED.to_owned(), "restoring".to_owned());
     }
     selector

@@ -4,12 +4,12 @@
 //! Egress rules are added only if another policy already restricts the pods' egress. Otherwise they
 //! would be the first restriction, and cut off sidecars.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_api::keys;
 use crdb_api::names::{self, HTTP_PORT, PROXY_STATS_PORT, RPC_PORT, SQL_PORT};
 use k8s_openapi::api::networking::v1::{
-    NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer,
+    IPBlock, NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer,
     NetworkPolicyPort, NetworkPolicySpec,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -25,9 +25,14 @@ const DNS_PORTS: [u16; 2] = [53, 5353];
 pub(super) fn node_policy(
     desired: &Desired,
     operator: &OperatorIdentity,
+    remote_cidrs: &BTreeSet<String>,
     with_egress: bool,
 ) -> NetworkPolicy {
-    let nodes = pods(keys::node_selector(&desired.name));
+    let mut nodes = vec![pods(keys::node_selector(&desired.name))];
+    nodes.extend(remote_cidrs.iter().map(|cidr| NetworkPolicyPeer {
+        ip_block: Some(IPBlock { cidr: cidr.clone(), except: None }),
+        ..NetworkPolicyPeer::default()
+    }));
     let namespace = [("kubernetes.io/metadata.name".to_owned(), operator.namespace.clone())];
     let operator = NetworkPolicyPeer {
         namespace_selector: Some(selector(namespace.into())),
@@ -41,13 +46,13 @@ pub(super) fn node_policy(
         NetworkPolicyIngressRule { from: clients, ports: Some(tcp(&[SQL_PORT, HTTP_PORT])) },
         // The RPC port also serves the admin API.
         NetworkPolicyIngressRule {
-            from: Some(vec![nodes.clone(), operator]),
+            from: Some([nodes.clone(), vec![operator]].concat()),
             ports: Some(tcp(&[RPC_PORT])),
         },
     ];
     let dns = DNS_PORTS.iter().flat_map(|number| ["UDP", "TCP"].map(|it| port(it, *number)));
     let egress = vec![
-        NetworkPolicyEgressRule { to: Some(vec![nodes]), ports: Some(tcp(&[RPC_PORT])) },
+        NetworkPolicyEgressRule { to: Some(nodes), ports: Some(tcp(&[RPC_PORT])) },
         NetworkPolicyEgressRule { to: None, ports: Some(dns.collect()) },
     ];
     let (name, selected) =

@@ -1,6 +1,6 @@
 //! Builds the StatefulSet of one slot.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_api::keys;
 use crdb_api::names::{self, HTTP_PORT, RPC_PORT, SQL_PORT, SlotName};
@@ -28,6 +28,7 @@ use crate::node_pod::{CERTS_VOLUME, CONTAINER, READINESS_FAILURES, READINESS_PER
 use crate::observed::{ClaimTemplate, NodeSecurity};
 use crate::plan::PlannedSlot;
 use crate::quantity;
+use crate::sites::SiteIdentity;
 use crate::validate::Desired;
 
 /// The mount path of the data volume.
@@ -43,11 +44,12 @@ const CACHE_DEFAULT: &str = "128MiB";
 
 /// The parts of a pod template that the plan decides.
 #[derive(Clone, Copy)]
-pub(super) struct PodOptions {
+pub(super) struct PodOptions<'a> {
+    pub(super) site: Option<&'a SiteIdentity>,
     pub(super) grace_seconds: i64,
     pub(super) security: NodeSecurity,
     /// Whether nodes must leave the finalization to the operator.
-    pub(super) is_upgrading: bool,
+    pub(super) holds_finalization: bool,
     pub(super) is_stopped: bool,
 }
 
@@ -106,7 +108,7 @@ pub(super) fn stateful_set(
     desired: &Desired,
     pool: &Pool,
     planned: &PlannedSlot,
-    options: PodOptions,
+    options: PodOptions<'_>,
     operator: &OperatorIdentity,
 ) -> StatefulSet {
     let slot = &planned.slot;
@@ -183,7 +185,7 @@ fn pod_template(
     pool: &Pool,
     planned: &PlannedSlot,
     labels: &BTreeMap<String, String>,
-    options: PodOptions,
+    options: PodOptions<'_>,
     operator: &OperatorIdentity,
 ) -> PodTemplateSpec {
     let spec = &desired.spec;
@@ -303,14 +305,14 @@ fn container(
     desired: &Desired,
     pool: &Pool,
     planned: &PlannedSlot,
-    options: PodOptions,
+    options: PodOptions<'_>,
     operator: &OperatorIdentity,
 ) -> Container {
     let (spec, slot, security) = (&desired.spec, &planned.slot, options.security);
     // A panic should leave a backtrace in the pod's log.
     let mut env = vec![variable("RUST_BACKTRACE", "1")];
     // Not a flag, which the binary of a rollback may not know.
-    env.extend(options.is_upgrading.then(|| variable("CRDB_NO_AUTO_FINALIZE", "true")));
+    env.extend(options.holds_finalization.then(|| variable("CRDB_NO_AUTO_FINALIZE", "true")));
     let resources = pool.resources.as_ref().or(spec.node_defaults.resources.as_ref());
     let port = |name: &str, port: u16| ContainerPort {
         name: Some(name.to_owned()),
@@ -332,7 +334,7 @@ fn container(
         image: Some(operator.in_registry(&planned.release.image_reference())),
         image_pull_policy: Some(spec.image.pull_policy.as_str().to_owned()),
         // The image's entry point is the node binary.
-        args: Some(arguments(desired, pool, slot, security, resources)),
+        args: Some(arguments(desired, pool, slot, options, resources)),
         env: Some(env),
         ports: Some(vec![port("rpc", RPC_PORT), port("sql", SQL_PORT), port("http", HTTP_PORT)]),
         resources: resources.cloned(),
@@ -379,24 +381,31 @@ fn arguments(
     desired: &Desired,
     pool: &Pool,
     slot: &SlotName,
-    security: NodeSecurity,
+    options: PodOptions<'_>,
     resources: Option<&ResourceRequirements>,
 ) -> Vec<String> {
     let host = slot.host(&desired.namespace);
-    let peers = names::peers_service(&desired.name);
+    let address = options.site.map_or_else(|| format!("{host}:{RPC_PORT}"), |it| it.address(slot));
+    let sites = desired.spec.multi_cluster.as_ref().filter(|_| options.site.is_some());
+    let others = sites.iter().flat_map(|all| all.active().filter(|it| it.name != all.site));
+    let others = BTreeSet::from_iter(others.map(|it| format!(",{}:{RPC_PORT}", it.join_host())));
+    let (peers, others) = (names::peers_service(&desired.name), String::from_iter(others));
     let mut args = vec!["start".to_owned()];
-    args.extend(security.flags(CERTS_PATH));
+    args.extend(options.security.flags(CERTS_PATH));
     args.extend([
         format!("--listen-addr=:{RPC_PORT}"),
         format!("--sql-addr=:{SQL_PORT}"),
         format!("--http-addr=:{HTTP_PORT}"),
-        format!("--advertise-addr={host}:{RPC_PORT}"),
+        format!("--advertise-addr={address}"),
         format!("--advertise-sql-addr={host}:{SQL_PORT}"),
-        format!("--join={peers}.{}.svc:{RPC_PORT}", desired.namespace),
+        format!("--join={peers}.{}.svc:{RPC_PORT}{others}", desired.namespace),
         format!("--store={MOUNT_PATH}/data"),
         "--no-auto-init".to_owned(),
         format!("--cache={}", cache_size(resources)),
     ]);
+    args.extend(options.site.map(|site| format!("--site={}", site.name)));
+    let id = sites.and_then(|it| it.cluster_id.as_ref());
+    args.extend(id.map(|id| format!("--expect-cluster-id={id}")));
     let locality = pool.locality();
     if !locality.is_empty() {
         args.push(format!("--locality={locality}"));

@@ -16,7 +16,7 @@
 //!    after every node has reported a certificate with the cluster's name.
 //! 2. A certificate with other names is handed out only after the nodes accept it, unless the one
 //!    in use is lost or its renewal is overdue.
-//! 3. No name of another namespace or cluster is ever accepted.
+//! 3. No name of another namespace or cluster is ever accepted, except those of other sites.
 
 use std::collections::BTreeSet;
 
@@ -24,6 +24,7 @@ use crdb_api::v1alpha1::ClusterBinding;
 
 use super::policy::Policy;
 use super::progress::pending_slots;
+use super::sites::pending_sites;
 use crate::observed::{
     Binding, Certificate, Holder, LoadedCertificates, Observed, Source, TlsSecrets, Trust, Unnamed,
     time_of,
@@ -65,7 +66,7 @@ impl BindingState<'_> {
     /// Whether the operator has generated every trusted CA for this cluster. A name then adds
     /// nothing, so older client certificates stay valid.
     fn has_own_ca(&self) -> bool {
-        let bundle = self.secrets.trust.as_ref().map(Trust::bundle).unwrap_or_default();
+        let bundle = self.secrets.trust.as_ref().map(Trust::shared_bundle).unwrap_or_default();
         let name = Policy::ca_name(&self.policy.cluster);
         !matches!(self.secrets.source, Source::Imported(_) | Source::External { .. })
             && !bundle.is_empty()
@@ -124,8 +125,10 @@ impl BindingState<'_> {
             }
             stored => stored.cloned().unwrap_or_default(),
         };
-        binding.clusters.retain(|name| self.policy.is_own_name(name));
-        binding.clusters.insert(self.policy.cluster_name.clone());
+        let sites = self.secrets.trust.iter().flat_map(|trust| trust.sites.values());
+        let revoked = BTreeSet::from_iter(sites.filter(|it| it.removed).flat_map(|it| it.names()));
+        binding.clusters.retain(|name| self.policy.is_own_name(name) && !revoked.contains(name));
+        binding.clusters.extend(self.names());
         let in_use = self.certificates().into_iter().filter_map(|it| self.policy.name_in(it));
         binding.clusters.extend(in_use.cloned());
         if self.obstacle().is_some() {
@@ -134,10 +137,16 @@ impl BindingState<'_> {
         binding
     }
 
+    /// Returns the names of this cluster and of its other sites.
+    fn names(&self) -> BTreeSet<String> {
+        let others = self.secrets.trust.iter().flat_map(Trust::site_names);
+        others.chain([&self.policy.cluster_name]).cloned().collect()
+    }
+
     /// Returns the binding at the end of all steps.
     fn target(&self) -> Binding {
         let unnamed = if self.keeps_unnamed() { self.widened().unnamed } else { Unnamed::Refused };
-        Binding { clusters: [self.policy.cluster_name.clone()].into(), unnamed }
+        Binding { clusters: self.names(), unnamed }
     }
 
     /// Whether nodes and root have certificates with the cluster's name, and will keep them.
@@ -201,13 +210,18 @@ impl BindingState<'_> {
     /// Whether a holder may get a certificate with these cluster names.
     pub(super) fn may_hand_out(&self, holder: Holder, names: &BTreeSet<String>) -> bool {
         let Some(held) = self.held(holder).filter(|it| it.clusters != *names) else { return true };
+        // The other sites may refuse a certificate without a name.
+        if names.is_empty() && self.secrets.trust.as_ref().is_some_and(|it| !it.sites.is_empty()) {
+            return false;
+        }
         let accepts = |it: &LoadedCertificates| it.binding.iter().all(|it| it.accepts(names));
         // A node that is down has either no binding, or one with the cluster's name.
         let is_first_name = held.clusters.is_empty() && self.widened().clusters.len() == 1;
         self.reports().into_iter().all(accepts)
             && (is_first_name
                 || self.now >= held.validity.overdue_time()
-                || pending_slots(self.secrets, self.observed).is_empty())
+                || (pending_slots(self.secrets, self.observed).is_empty()
+                    && pending_sites(self.policy, self.observed).is_empty()))
     }
 
     /// Returns the name for a certificate that the operator issues to a holder with `ca`.
@@ -230,7 +244,7 @@ impl BindingState<'_> {
     /// Returns the reason why nodes accept certificates that lack the cluster's name.
     pub(crate) fn shortfall(&self) -> Option<String> {
         let name = &self.policy.cluster_name;
-        let bound = Binding { clusters: [name.clone()].into(), unnamed: Unnamed::Refused };
+        let bound = Binding { clusters: self.names(), unnamed: Unnamed::Refused };
         let is_loaded = |it: &LoadedCertificates| it.binding.as_ref() == Some(&bound);
         if self.stored() == Some(&bound) {
             return (!self.reports().into_iter().all(is_loaded))

@@ -29,6 +29,7 @@
 mod binding;
 mod policy;
 mod progress;
+mod sites;
 mod source;
 mod writes;
 
@@ -36,5 +37,6 @@ pub(crate) use self::binding::BindingState;
 pub use self::policy::{DEFAULT_TRUST_DOMAIN, Policy, validity};
 pub(crate) use self::progress::{overlap_end, pending_slots, pending_users};
 pub use self::progress::{refreshes, requeue_after};
+pub(crate) use self::sites::{loaded_bundles, own_bundle, pending_sites};
 pub use self::source::{check_external, check_imported};
 pub use self::writes::{NewCertificate, Write, next_write};

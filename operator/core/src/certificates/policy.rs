@@ -5,13 +5,13 @@ use std::net::IpAddr;
 
 use crdb_api::conditions::{self, State};
 use crdb_api::names;
-use crdb_api::v1alpha1::{ClusterBinding, CrdbCluster, Tls, TlsMode};
+use crdb_api::v1alpha1::{ClusterBinding, CrdbCluster, MultiCluster, Tls, TlsMode};
 use serde_json::{Value, json};
 
-use crate::Limits;
 use crate::observed::{Certificate, Holder, Observed, Trust, Validity};
 use crate::plan::Zone;
 use crate::validate::is_dns_name;
+use crate::{Limits, sites};
 
 /// The trust domain of an operator that was given none.
 pub const DEFAULT_TRUST_DOMAIN: &str = "cluster.local";
@@ -32,6 +32,8 @@ pub struct Policy {
     pub node_hosts: BTreeSet<String>,
     /// Whether the last status says that the nodes accept certificates without the cluster's name.
     pub was_unbound: bool,
+    /// The sites, unless they are invalid or those of another database.
+    pub sites: Option<MultiCluster>,
 }
 
 impl Policy {
@@ -48,7 +50,14 @@ impl Policy {
         let name = cluster.metadata.name.clone().unwrap_or_default();
         let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
         let peers = format!("{}.{namespace}.svc", names::peers_service(&name));
-        let peer_hosts = BTreeSet::from([format!("*.{peers}"), peers]);
+        let mut peer_hosts = BTreeSet::from([format!("*.{peers}"), peers]);
+        let id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
+        let sites = cluster.spec.multi_cluster.clone().filter(|it| {
+            it.cluster_id.as_ref().zip(id).is_none_or(|(declared, found)| declared == found)
+                && sites::violations(&cluster.spec).is_empty()
+        });
+        peer_hosts.extend(sites.iter().flat_map(sites::own_hosts));
+        peer_hosts.extend(observed.node_sites().flatten().map(|it| format!("*.{}", it.domain)));
 
         let mut services = vec![names::sql_service(&name), names::http_service(&name)];
         if cluster.spec.load_balancer.service.per_zone {
@@ -68,12 +77,19 @@ impl Policy {
         node_hosts.extend(tls.extra_dns_names.iter().filter(|it| is_dns_name(it)).cloned());
         let addresses = tls.extra_ip_addresses.iter().filter_map(|it| it.parse::<IpAddr>().ok());
         node_hosts.extend(addresses.map(|address| address.to_string()));
-        let domain = observed.trust_domain.as_deref().unwrap_or(DEFAULT_TRUST_DOMAIN);
-        let cluster_name = format!("crdb://{domain}/{namespace}/{name}");
+        let cluster_name = cluster_name(namespace, &name, observed);
         let before = cluster.status.as_ref().map_or(&[][..], |it| &it.conditions);
         let was_unbound = conditions::find(before, conditions::CERTIFICATES_BOUND)
             .is_some_and(|it| it.status == State::False.as_str());
-        Some(Policy { cluster: name, cluster_name, tls, peer_hosts, node_hosts, was_unbound })
+        Some(Policy {
+            cluster: name,
+            cluster_name,
+            tls,
+            peer_hosts,
+            node_hosts,
+            was_unbound,
+            sites,
+        })
     }
 
     /// Returns the common name of the CAs that the operator generates for a cluster.
@@ -146,6 +162,12 @@ impl Policy {
         }
         spec
     }
+}
+
+/// Returns the URI that names a cluster in its certificates.
+pub(super) fn cluster_name(namespace: &str, name: &str, observed: &Observed) -> String {
+    let domain = observed.trust_domain.as_deref().unwrap_or(DEFAULT_TRUST_DOMAIN);
+    format!("crdb://{domain}/{namespace}/{name}")
 }
 
 /// Returns the validity of a new certificate, which ends no later than that of its CA, if it has

@@ -7,6 +7,7 @@ use crdb_api::v1alpha1::RotationPhase;
 use super::binding::BindingState;
 use super::policy::{Policy, validity};
 use super::progress::{overlap_end, pending_slots, pending_users};
+use super::sites::{follow_sites, pending_sites, recover_trust};
 use crate::Limits;
 use crate::observed::{
     Authorities, Binding, Certificate, Credentials, Holder, KeyPair, Observed, Source, TlsSecrets,
@@ -55,11 +56,8 @@ pub fn next_write(
 ) -> Option<Write> {
     let secrets = observed.secrets.as_ref().filter(|it| it.unwritable.is_none())?;
     // If the Secret of the CA is lost, the CAs in use are replaced like any others.
-    let trust = secrets.trust.clone().unwrap_or_else(|| {
-        let held = secrets.node.as_ref().or(secrets.root.as_ref());
-        let certificates = held.map(|it| it.bundle.clone()).unwrap_or_default();
-        Trust { current: Authorities { certificates, key: None }, ..Trust::default() }
-    });
+    let held = secrets.node.as_ref().or(secrets.root.as_ref());
+    let trust = secrets.trust.clone().unwrap_or_else(|| recover_trust(held, observed));
     let binding = BindingState { policy, secrets, observed, now };
     let state = State { policy, secrets, trust: &trust, binding, now, limits };
     if awaits_adoption(secrets, observed, now) {
@@ -70,10 +68,12 @@ pub fn next_write(
         .map(Write::Trust)
         .or_else(|| state.follow_source())
         .or_else(|| state.advance_at_once().map(Write::Trust))
+        .or_else(|| follow_sites(policy.sites.as_ref()?, observed).map(Write::Trust))
         .or_else(|| state.binding.advance().map(Write::Trust))
         .or_else(|| state.distribute())
         .or_else(|| {
             let is_loaded = pending_slots(secrets, observed).is_empty()
+                && pending_sites(policy, observed).is_empty()
                 && pending_users(secrets, now).is_empty();
             state.advance().filter(|_| is_loaded).map(Write::Trust)
         })
@@ -189,7 +189,7 @@ impl State<'_> {
 
     /// Makes the other Secrets follow the Secret of the CA, and renews their certificates.
     fn distribute(&self) -> Option<Write> {
-        let bundle = self.secrets.trust.as_ref()?.bundle();
+        let bundle = self.secrets.trust.as_ref()?.shared_bundle();
         let is_current = |held: &[Certificate]| fingerprints(held) == fingerprints(&bundle);
         let binding = self.binding.wanted();
         for holder in Holder::ALL {

@@ -5,12 +5,14 @@
 
 mod balancer;
 mod certificate_request;
+mod cluster_view;
 mod failure;
 mod faults;
 mod foreign;
 mod lookup;
 mod repair;
 mod security_level;
+mod sites;
 mod slot;
 mod tls;
 mod upgrade;
@@ -22,28 +24,30 @@ use std::time::Duration;
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
-    CrdbBackup, CrdbRestore, Liveness, Membership, PowerState, PowerStatus, RemovalStatus,
+    CrdbBackup, CrdbClusterStatus, CrdbRestore, Membership, PowerState, PowerStatus, RemovalStatus,
 };
-use crdb_settings::Version;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub use self::balancer::{BalancerView, ProxyPod};
 pub use self::certificate_request::CertificateRequest;
+pub use self::cluster_view::{ClusterView, MemberView, NodeResponse, RangeCounts};
 pub use self::failure::{PodFailure, PodFailureKind};
 pub use self::faults::{FaultyLink, NodeFaults};
 pub use self::foreign::ForeignSlot;
 pub use self::lookup::Lookup;
 pub use self::repair::RepairProgress;
 pub use self::security_level::SecurityLevel;
+pub use self::sites::{Records, RemoteMember, SiteScope, SitesView};
 pub use self::slot::{ClaimTemplate, NEVER_JOINED, PodView, SlotView, VolumeMark, VolumeView};
 pub use self::tls::{
     Authorities, Binding, Certificate, Credentials, Holder, KeyPair, LoadedCertificates,
-    NodeSecurity, PrivateKey, Source, TlsProblem, TlsProblemKind, TlsSecrets, Trust, Unnamed,
-    Validity, fingerprints,
+    NodeSecurity, PrivateKey, SiteBundle, Source, TlsProblem, TlsProblemKind, TlsSecrets, Trust,
+    TrustedSite, Unnamed, Validity, fingerprints,
 };
 pub use self::upgrade::{ImageCheck, StatementCounts};
 pub use self::zone_configs::{Conformance, StoredZoneConfig, ZoneConfigsView};
 use crate::Limits;
+use crate::sites::{SiteIdentity, SiteRecord, Stored};
 
 /// Whether at least `duration` has passed between two Kubernetes timestamps.
 pub fn has_elapsed(since: &Time, now: &Time, duration: Duration) -> bool {
@@ -147,9 +151,53 @@ pub struct Observed {
     pub secrets: Option<TlsSecrets>,
     /// The certificates of each node that reported them.
     pub certificates: BTreeMap<SlotName, LoadedCertificates>,
+    /// The state of the other sites.
+    pub sites: SitesView,
 }
 
 impl Observed {
+    /// Returns the rule for which nodes belong to `site`, whose objects these are.
+    pub fn scope_of(&self, site: &str, status: Option<&CrdbClusterStatus>) -> SiteScope {
+        let rows = status.into_iter().flat_map(|it| &it.node_rows).map(|row| &row.store_uuid);
+        let stores = rows.chain(self.volumes.values().map(|it| &it.mark.store_uuid));
+        SiteScope {
+            site: site.to_owned(),
+            is_converting: self.node_sites().any(Option::is_none),
+            stores: stores.flatten().cloned().collect(),
+        }
+    }
+
+    /// Returns the sites of all templates and pods.
+    pub(crate) fn node_sites(&self) -> impl Iterator<Item = &Option<SiteIdentity>> {
+        let pods = self.slots.values().filter_map(|view| view.pod.as_ref());
+        self.slots.values().map(|view| &view.site).chain(pods.map(|pod| &pod.site))
+    }
+
+    /// Returns the members of another site.
+    pub(crate) fn members_of(&self, site: &str) -> impl Iterator<Item = &RemoteMember> {
+        self.view().into_iter().flat_map(|view| &view.remote).filter(move |it| it.site == site)
+    }
+
+    /// Returns the members of the sites that have a tombstone.
+    pub(crate) fn removed_members(&self) -> impl Iterator<Item = &RemoteMember> {
+        let remote = self.view().into_iter().flat_map(|view| &view.remote);
+        remote.filter(|it| self.sites.records.as_ref().is_some_and(|all| all.is_removed(&it.site)))
+    }
+
+    /// Returns the records of the other sites that have members and no tombstone.
+    pub(crate) fn peer_sites(&self) -> impl Iterator<Item = (&String, &Stored<SiteRecord>)> {
+        self.sites.records.iter().flat_map(|it| &it.sites).filter(|(name, record)| {
+            // The nodes of the first site have no name until it is converted.
+            let has_members = self.members_of(name).chain(self.members_of("")).next().is_some();
+            **name != self.sites.scope.site && !record.removed && has_members
+        })
+    }
+
+    /// Returns the contents of the Secret of the CA.
+    pub(crate) fn trust(&self) -> Option<&Trust> {
+        self.secrets.as_ref()?.trust.as_ref()
+    }
+
     /// Returns the security flags of all templates and pods.
     pub(crate) fn securities(&self) -> impl Iterator<Item = NodeSecurity> {
         let pods = self.slots.values().filter_map(|view| view.pod.as_ref());
@@ -436,133 +484,6 @@ pub struct DecommissionProgress {
     pub stalled_since: Option<i64>,
     /// The reasons why replicas cannot move.
     pub blockers: Vec<String>,
-}
-
-/// A node's response to the status request.
-#[derive(Clone, Debug, PartialEq)]
-#[expect(missing_docs, reason = "the fields identify the responding node")]
-pub enum NodeResponse {
-    /// The request failed.
-    Unreachable(String),
-    /// The node is waiting for `Init`.
-    Uninitialized { store_uuid: String },
-    /// The node belongs to a cluster.
-    Member { node_id: u32, store_uuid: String, view: Box<ClusterView> },
-}
-
-impl NodeResponse {
-    /// Returns the node's view of the cluster, if it is a member.
-    pub fn view(&self) -> Option<&ClusterView> {
-        match self {
-            NodeResponse::Member { view, .. } => Some(view),
-            NodeResponse::Unreachable(_) | NodeResponse::Uninitialized { .. } => None,
-        }
-    }
-}
-
-/// The cluster as one node sees it.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ClusterView {
-    /// The cluster's id.
-    pub cluster_id: String,
-    /// The cluster version that gates new formats.
-    pub active_version: String,
-    /// The newest cluster version that the responder's binary supports.
-    pub newest_version: Option<Version>,
-    /// The statements that the responder has run, if it reports them.
-    pub statements: Option<StatementCounts>,
-    /// All known nodes, including decommissioned ones.
-    pub nodes: Vec<MemberView>,
-    /// Nodes whose liveness records the responder has not read since it started, and which it
-    /// therefore assumes to be active.
-    pub unread: BTreeSet<u32>,
-    /// The range counts, if the node reported them.
-    pub ranges: Option<RangeCounts>,
-}
-
-impl ClusterView {
-    fn live(&self) -> usize {
-        self.nodes.iter().filter(|node| node.liveness == Liveness::Live).count()
-    }
-
-    /// Whether at least half of the members are down. The remaining nodes then cannot judge which
-    /// nodes are lost.
-    pub fn is_outage(&self) -> bool {
-        let members = self.nodes.iter().filter(|n| n.membership != Membership::Decommissioned);
-        let (down, all) = members.fold((0, 0), |(down, all), node| {
-            (down + usize::from(node.liveness != Liveness::Live), all + 1)
-        });
-        down * 2 >= all
-    }
-
-    /// Whether the cluster cannot serve, so that no new lease would end the unavailability.
-    pub fn has_lost_quorum(&self) -> bool {
-        match self.ranges {
-            Some(ranges) => ranges.unavailable > 0 && self.is_outage(),
-            None => self.nodes.iter().all(|node| node.liveness != Liveness::Live),
-        }
-    }
-
-    /// Whether a newer node has taken over the address of `node`.
-    pub fn has_successor(&self, node: &MemberView) -> bool {
-        let mut later = self.nodes.iter().filter(|other| other.node_id > node.node_id);
-        later.any(|other| other.address == node.address)
-    }
-
-    /// Counts the nodes that are not decommissioned, and so may hold votes.
-    pub fn members(&self) -> usize {
-        let left = Membership::Decommissioned;
-        self.nodes.iter().filter(|node| node.membership != left).count()
-    }
-
-    /// Returns the node that has the given store.
-    pub fn by_store(&self, store_uuid: &str) -> Option<&MemberView> {
-        self.nodes.iter().find(|node| node.store_uuid == store_uuid)
-    }
-}
-
-/// A node as the database knows it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct MemberView {
-    /// The node's id.
-    pub node_id: u32,
-    /// The advertised RPC address, which contains the name of the slot.
-    pub address: String,
-    /// The UUID of the node's store.
-    pub store_uuid: String,
-    /// The build tag of the node's binary.
-    pub version: String,
-    /// The node's liveness status.
-    pub liveness: Liveness,
-    /// The time since the node's liveness expired, or zero if it is live.
-    pub downtime: Duration,
-    /// The membership from the responder's cache, which may be stale.
-    pub membership: Membership,
-    /// Whether the node is shedding its leases and SQL clients.
-    pub draining: bool,
-    /// The number of replicas on the node.
-    pub replicas: u64,
-    /// The number of leases on the node, or zero if it is not live.
-    pub leases: u64,
-    /// The disk space that the node's store uses.
-    pub used_bytes: u64,
-    /// Whether the node's store has a damaged file.
-    pub damaged: bool,
-    /// The node's slowness and faulty links.
-    pub faults: NodeFaults,
-}
-
-/// Cluster-wide range counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RangeCounts {
-    /// The number of ranges.
-    pub total: u64,
-    /// The number of ranges without quorum or leaseholder.
-    pub unavailable: u64,
-    /// The number of ranges with too few replicas.
-    pub under_replicated: u64,
-    /// The number of ranges that violate their zone's constraints.
-    pub constraint_violations: u64,
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use super::failure::PodFailure;
 use super::security_level::SecurityLevel;
 use super::tls::NodeSecurity;
 use crate::privilege::Privilege;
+use crate::sites::SiteIdentity;
 
 /// The volume claim template of a StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +32,8 @@ pub struct SlotView {
     pub restart: String,
     /// The security flags in the pod template.
     pub security: NodeSecurity,
+    /// The site in the pod template.
+    pub site: Option<SiteIdentity>,
     /// The privileges that the pod template uses.
     pub privileges: Vec<Privilege>,
     /// The node's locality in the pod template, or empty.
@@ -64,6 +67,8 @@ pub struct PodView {
     pub restart: String,
     /// The security flags with which the pod was created.
     pub security: NodeSecurity,
+    /// The site with which the pod was created.
+    pub site: Option<SiteIdentity>,
     /// The annotation that made the kubelet refresh the certificates, or empty.
     pub certificates_mark: String,
     /// The Kubernetes node on which the pod is scheduled.
@@ -160,6 +165,8 @@ pub struct VolumeMark {
     pub security: Option<SecurityLevel>,
     /// The release with which an adoption starts. Old operators may ignore it, and do not write it.
     pub release: Option<String>,
+    /// The site of the store's node. Old operators may ignore it, and do not write it.
+    pub site: Option<String>,
 }
 
 /// The membership in the volume mark of a node that never joined the cluster.

@@ -2,6 +2,8 @@
 
 use crdb_api::names::RPC_PORT;
 
+use crdb_api::v1alpha1::Liveness;
+
 use super::*;
 
 #[test]

@@ -3,7 +3,7 @@
 //! PEM text is opaque here: the operator parses it and checks the signatures. Times are in Unix
 //! seconds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crdb_api::v1alpha1::{PeerSecurity, RotationPhase};
@@ -162,6 +162,50 @@ impl Authorities {
     }
 }
 
+/// The CAs of one site, and the cluster names in its certificates.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SiteBundle {
+    /// The CAs.
+    pub certificates: Vec<Certificate>,
+    /// The names.
+    pub names: BTreeSet<String>,
+}
+
+impl SiteBundle {
+    pub(crate) fn digest(&self) -> String {
+        crate::sites::digest(&(fingerprints(&self.certificates), &self.names))
+    }
+}
+
+/// Writes the bundle in the format of a node's `ca.crt`, or nothing if it has no CA.
+impl fmt::Display for SiteBundle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for name in self.names.iter().filter(|_| !self.certificates.is_empty()) {
+            writeln!(f, "crdb-cluster: {name}")?;
+        }
+        self.certificates.iter().try_for_each(|ca| f.write_str(&ca.pem))
+    }
+}
+
+/// The last known CAs of another site.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TrustedSite {
+    /// The bundle in this object's spec.
+    pub introduced: SiteBundle,
+    /// The bundle in the site's record.
+    pub published: SiteBundle,
+    /// The fingerprints of the site's former CAs.
+    pub retired: BTreeSet<String>,
+    /// Whether the site has a tombstone, so that nothing of it is trusted.
+    pub removed: bool,
+}
+
+impl TrustedSite {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &String> {
+        self.published.names.union(&self.introduced.names)
+    }
+}
+
 /// The contents of the Secret of the CA, which is the whole state of a rotation.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Trust {
@@ -182,6 +226,8 @@ pub struct Trust {
     /// The time at which all nodes had a certificate with the cluster's name. It is kept only
     /// while they have yet to refuse others.
     pub named_at: Option<i64>,
+    /// The CAs of the other sites, by name.
+    pub sites: BTreeMap<String, TrustedSite>,
 }
 
 impl Trust {
@@ -201,7 +247,25 @@ impl Trust {
         self.loaded_at.is_none() && self.phase().is_some_and(|it| it != RotationPhase::DropOld)
     }
 
-    /// Returns all CAs that nodes and clients are to trust, each once.
+    /// Returns the CAs of all sites, each once.
+    pub fn shared_bundle(&self) -> Vec<Certificate> {
+        let mut all = self.bundle();
+        for site in self.sites.values().filter(|it| !it.removed) {
+            for ca in site.published.certificates.iter().chain(&site.introduced.certificates) {
+                if !site.retired.contains(&ca.fingerprint) && !all.contains(ca) {
+                    all.push(ca.clone());
+                }
+            }
+        }
+        all
+    }
+
+    /// Returns the certificate names of the other sites.
+    pub(crate) fn site_names(&self) -> impl Iterator<Item = &String> {
+        self.sites.values().filter(|it| !it.removed).flat_map(TrustedSite::names)
+    }
+
+    /// Returns all CAs of this object that nodes and clients are to trust, each once.
     pub fn bundle(&self) -> Vec<Certificate> {
         let all = self.current.certificates.iter().chain(&self.next.certificates);
         let mut seen = BTreeSet::new();

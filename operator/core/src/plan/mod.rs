@@ -4,6 +4,7 @@
 mod balancer;
 mod decommission;
 mod loss;
+mod sites;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,6 +21,7 @@ pub use self::balancer::{BalancerPlan, Zone};
 pub use self::decommission::{DecommissionCause, PlannedDecommission};
 pub use self::loss::Loss;
 pub(crate) use self::loss::{SCHEDULER, strip_scheduler_messages};
+pub use self::sites::{RecordWrite, RemovalStep, SitesPlan};
 use crate::observed::{ClaimTemplate, NodeSecurity, Observed, RestrictedEgress, VolumeMark};
 use crate::reason::Reason;
 
@@ -47,7 +49,7 @@ pub struct Plan {
     pub cluster_id: Option<String>,
     /// Whether the cluster was bootstrapped.
     pub initialized: bool,
-    /// The number of nodes that may hold votes.
+    /// The number of local nodes that may hold votes.
     pub members: usize,
     /// The reason why nothing may be changed, if there is one.
     pub halt: Option<Halt>,
@@ -96,6 +98,8 @@ pub struct Plan {
     pub databases: Vec<Database>,
     /// The changes to zone configurations.
     pub zone_configs: ZoneConfigPlan,
+    /// The decisions about the other sites.
+    pub sites: SitesPlan,
     /// The delay until the next reconcile, unless the outcome calls for an earlier one.
     pub requeue_after: Duration,
 }
@@ -109,7 +113,7 @@ impl Plan {
     /// Whether the cluster has a disruption budget. A single node has none, because it could never
     /// be evicted.
     pub fn has_budget(&self) -> bool {
-        self.initialized && self.members > 1
+        self.initialized && self.members > 0 && self.members + self.sites.remote_members > 1
     }
 
     /// Whether the list of members is known. If no node responds, a slot without a known member
@@ -250,18 +254,21 @@ pub enum HaltReason {
     StaleVolume,
     /// The store chosen for the bootstrap is gone.
     BootstrapVolumeLost,
-    /// A Secret of somebody else has the name of one of the cluster's.
+    /// Somebody else has the name of one of the cluster's Secrets, or of its site.
     NameConflict,
     /// The spec has less security than the volumes that it would adopt, or another repository.
     AdoptionRefused,
     /// The claims of a former cluster of the same name are still being deleted.
     PredecessorTerminating,
+    /// This site is removed from its database.
+    SiteRemoved,
 }
 
 impl From<HaltReason> for Reason {
     fn from(reason: HaltReason) -> Reason {
         match reason {
             HaltReason::SpecInvalid => Reason::SpecInvalid,
+            HaltReason::SiteRemoved => Reason::SiteRemoved,
             HaltReason::StaleVolume => Reason::StaleVolume,
             HaltReason::BootstrapVolumeLost => Reason::BootstrapVolumeLost,
             HaltReason::NameConflict => Reason::NameConflict,

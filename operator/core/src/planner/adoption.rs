@@ -73,6 +73,7 @@ pub(super) fn record(plan: &Plan, mark: &mut VolumeMark) {
     }
     let upgrade = plan.upgrade.status.as_ref().filter(|it| it.phase == UpgradePhase::Finalizing);
     mark.release = Some(upgrade.map_or(&plan.upgrade.release, |it| &it.to).to_string());
+    mark.site = plan.sites.node_site.as_ref().map(|site| site.name.clone());
     mark.security = Some(plan.security.level());
 }
 

@@ -58,7 +58,7 @@ pub(super) fn plan_balancer(
         endpoints: proxied.then(|| endpoints(desired, view, plan)),
         retained: retained.cloned().collect(),
         unready_pods: unready_pods(observed, plan),
-        settings: settings::changes(&desired.spec, view, plan.members),
+        settings: settings::changes(&desired.spec, observed, plan.members),
         node_drain_seconds: settings::drain_seconds(view).or(known_drain),
     };
 }

@@ -58,7 +58,15 @@ pub(super) fn plan_decommissions(
             strict: desired.spec.profile == Profile::Production,
             busy: busy.as_deref(),
         };
-        let (state, message, step) = planner.next_action(decommission);
+        let (state, mut message, mut step) = planner.next_action(decommission);
+        // The removal of a node that is down, or has a bad disk, is a repair.
+        if let Some(Step::StartDecommission { node_id, .. }) = step
+            && node(observed, node_id)
+                .is_some_and(|it| it.liveness == Liveness::Live && !it.damaged && !it.faults.stalls)
+            && let Some(until) = plan.sites.request_lease(format!("decommission n{node_id}"))
+        {
+            (message, step) = (format!("waiting until {until}"), None);
+        }
         (decommission.state, decommission.message) = (state, message);
         if matches!(step, Some(Step::StartDecommission { .. })) {
             moving.push(decommission.clone());

@@ -2,7 +2,7 @@
 //!
 //! Kubernetes counts only Ready pods, and a restarted node is Ready before its replicas have caught
 //! up. A machine upgrade that only evicts would stop the next node too early. So the budget allows
-//! no disruption while a rolling restart would wait.
+//! no disruption while a rolling restart would wait, or while another site has its turn.
 //!
 //! Invariant: the budget closes as soon as a pod is down, so it is already closed when that pod
 //! becomes Ready again.
@@ -27,14 +27,18 @@ pub(super) fn closed_budget(
     let pod_of = |slot| observed.slots.get(slot).and_then(|view| view.pod.as_ref());
     let slots = || plan.slots.iter().map(|planned| &planned.slot);
     let until = gate::closed_until(desired, observed, None)
-        .or_else(|| gate::unstable_until(observed, slots()))?;
+        .or_else(|| gate::unstable_until(observed, slots()))
+        .or_else(|| gate::remote_slowness(observed))
+        .or_else(|| plan.sites.lease_wait.clone())?;
     // A drained or slow node is not Ready but votes, so it may go only if all others are in order.
     let unready: Vec<_> = slots().filter(|slot| pod_of(slot).is_none_or(|it| !it.ready)).collect();
     let evicts_unready = match unready.as_slice() {
         [slot] => {
             let is_down = observed.member(slot).is_none_or(|it| it.liveness != Liveness::Live);
-            let wait =
-                gate::pending_repair(observed).or_else(|| gate::broken_link(observed, Some(*slot)));
+            let wait = gate::pending_repair(observed)
+                .or_else(|| gate::broken_link(observed, Some(*slot)))
+                .or_else(|| gate::remote_disruption(observed))
+                .or_else(|| plan.sites.lease_wait.clone());
             observed.view().is_some() && (is_down || wait.is_none())
         }
         _ => false,

@@ -29,15 +29,33 @@ pub(super) fn closed_until(
             Some(format!("{slot} responds"))
         })
         .or_else(|| broken_link(observed, exempt))
+        .or_else(|| remote_disruption(observed))
+}
+
+/// Returns the wait for a node of another site that is about to stop or cannot vote. That happens
+/// without the lease too, as when somebody deletes a pod.
+pub(super) fn remote_disruption(observed: &Observed) -> Option<String> {
+    let mut remote = observed.view()?.remote.iter();
+    let node = remote.find(|it| it.draining || it.faults.stalls || !it.is_live())?;
+    Some(format!("{} serves again", node.name()))
+}
+
+/// Returns the wait for a slow node of another site, which every quorum might then need.
+pub(super) fn remote_slowness(observed: &Observed) -> Option<String> {
+    let node = observed.view()?.remote.iter().find(|it| it.faults.slowness.is_some())?;
+    Some(format!("{} is no longer slow", node.name()))
 }
 
 /// Returns the wait for a broken link that does not end at `exempt`. The node to be stopped may be
 /// its only relay.
 pub(super) fn broken_link(observed: &Observed, exempt: Option<&SlotName>) -> Option<String> {
     let exempt = exempt.and_then(|slot| observed.member(slot)).map(|node| node.node_id);
-    observed.view()?.nodes.iter().filter(|it| Some(it.node_id) != exempt).find_map(|node| {
-        let link = node.faults.links.iter().find(|it| it.broken && Some(it.peer) != exempt)?;
-        Some(format!("the link from n{} to n{} works", node.node_id, link.peer))
+    let view = observed.view()?;
+    let local = view.nodes.iter().map(|it| (it.node_id, &it.faults));
+    let all = local.chain(view.remote.iter().map(|it| (it.node_id, &it.faults)));
+    all.filter(|(id, _)| Some(*id) != exempt).find_map(|(id, faults)| {
+        let link = faults.links.iter().find(|it| it.broken && Some(it.peer) != exempt)?;
+        Some(format!("the link from n{id} to n{} works", link.peer))
     })
 }
 
@@ -47,6 +65,9 @@ pub(super) fn pending_repair(observed: &Observed) -> Option<String> {
     let mut members = view.nodes.iter().filter(|it| it.membership != Membership::Decommissioned);
     if let Some(node) = members.find(|node| node.liveness != Liveness::Live) {
         return Some(format!("n{} is live", node.node_id));
+    }
+    if let Some(node) = view.remote.iter().find(|node| !node.is_live()) {
+        return Some(format!("{} is live", node.name()));
     }
     let Some(ranges) = view.ranges else { return Some("the ranges are counted".to_owned()) };
     if ranges.unavailable > 0 {

@@ -45,7 +45,10 @@ pub(super) fn plan_maintenance(
         match (wanted, node.draining) {
             (true, true) if node.liveness == Liveness::Live => plan.drained.push(node_id),
             (true, false) if serving == [node_id] => plan.refused_drain = Some(node_id),
-            (true, false) if node.liveness == Liveness::Live => match &until {
+            (true, false) if node.liveness == Liveness::Live => match until
+                .clone()
+                .or_else(|| plan.sites.request_lease(format!("drain n{node_id}")))
+            {
                 None => steps.push(Step::Drain { slot, node_id }),
                 Some(until) => {
                     plan.pending_drain = Some(format!("n{node_id} is not drained until {until}"));

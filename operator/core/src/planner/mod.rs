@@ -7,6 +7,7 @@
 //!
 //! ```text
 //! identity      volumes, nodes and status must agree on one cluster id, or the plan halts
+//! sites         the spec must fit the database; whether this site holds the disruption lease
 //! security      the TLS flags of the pod templates
 //! adoption      a new object must fit the way in which its volumes were run, or the plan halts
 //! loss          which nodes are lost, and which of those to decommission
@@ -27,6 +28,7 @@
 //! settings      write the declared cluster settings
 //! databases     create databases
 //! zone_configs  write and discard zone configurations
+//! sites         write the site records, and remove sites
 //! ```
 //!
 //! Invariants:
@@ -58,6 +60,7 @@ mod restore;
 mod roster;
 mod security;
 mod settings;
+mod sites;
 mod upgrade;
 mod volumes;
 mod zone_configs;
@@ -72,6 +75,7 @@ use crdb_api::v1alpha1::{
 pub(crate) use self::identity::is_initialized;
 pub use self::queries::DecommissionQueries;
 pub(crate) use self::restore::is_restore_pending;
+pub use self::sites::{ProbeTarget, probe_targets};
 pub use self::upgrade::upgrade_backup_name;
 pub(crate) use self::volumes::{needs_replacement, refused_replacement};
 pub use self::zone_configs::can_read_zone_configs;
@@ -91,7 +95,8 @@ pub fn plan(
     let mut plan = Plan { initialized: is_initialized(status, observed), ..Plan::default() };
     plan.restore.is_pending = is_restore_pending(&desired.spec, status, observed);
     plan.restore.status.clone_from(&status.restore);
-    if let Err(halt) = plan_membership(desired, status, observed, fresh_id, &mut plan) {
+    let checked = plan_membership(desired, status, observed, fresh_id, &mut plan);
+    if let Err(halt) = checked.and_then(|()| sites::check_unique(desired, observed, limits)) {
         let requeue_after = match halt.reason {
             HaltReason::PredecessorTerminating => limits.requeue_waiting,
             _ => limits.requeue_settled,
@@ -104,6 +109,7 @@ pub fn plan(
             ..plan
         };
     }
+    sites::prepare(desired, status, observed, limits, &mut plan);
     power::plan_power(desired, status, observed, &mut plan);
     restore::plan_restore(desired, observed, all_ready_or_slow(&plan, observed), &mut plan);
     plan.marks = pending_marks(desired, status, &plan, observed);
@@ -126,6 +132,25 @@ pub fn plan(
     plan.closed_budget = eviction::closed_budget(desired, observed, &plan);
     balancer::plan_balancer(desired, status, observed, &mut plan);
     plan.restricted_egress = observed.restricted_egress;
+    if !plan.sites.is_follower && !plan.sites.is_closed {
+        plan_shared_state(desired, status, observed, limits, &mut plan);
+    }
+    sites::finish(desired, status, observed, limits, &mut plan);
+    plan.requeue_after = requeue_after(desired, observed, &plan, limits);
+    match desired.spec.reconcile {
+        Reconcile::Enabled => plan,
+        Reconcile::Paused => Plan { read_only: true, step: Step::None, ..plan },
+    }
+}
+
+/// Runs the stages that concern the whole database: settings, databases and zone configurations.
+fn plan_shared_state(
+    desired: &Desired,
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+    limits: &Limits,
+    plan: &mut Plan,
+) {
     let recorded = declared_settings::recorded(status, observed);
     plan.settings = declared_settings::due(&desired.spec, &recorded, &observed.balancer.settings);
     // The calls would hang whenever those about zone configurations would.
@@ -135,11 +160,6 @@ pub fn plan(
     if !plan.restore.is_pending {
         plan.settings_record = declared_settings::due_record(&desired.spec, observed);
         plan.zone_configs = zone_configs::plan_zone_configs(desired, observed);
-    }
-    plan.requeue_after = requeue_after(desired, observed, &plan, limits);
-    match desired.spec.reconcile {
-        Reconcile::Enabled => plan,
-        Reconcile::Paused => Plan { read_only: true, step: Step::None, ..plan },
     }
 }
 
@@ -158,6 +178,7 @@ fn plan_membership(
         .map_err(halt(HaltReason::PredecessorTerminating))?;
     plan.cluster_id =
         identity::cluster_id(status, observed).map_err(halt(HaltReason::StaleVolume))?;
+    sites::check(desired, observed, plan)?;
     security::check_secret_names(observed).map_err(halt(HaltReason::NameConflict))?;
     security::plan_security(desired, status, observed, plan)
         .map_err(halt(HaltReason::SpecInvalid))?;
@@ -172,8 +193,12 @@ fn plan_membership(
     plan.ignored = roster.ignored;
     plan.wanted = roster.wanted;
     plan.last_slots = roster.last_slots;
-    plan.members = observed.view().map_or(0, ClusterView::members).max(plan.slots.len());
-    if !plan.initialized {
+    plan.members = observed.view().map_or(0, ClusterView::local_members).max(plan.slots.len());
+    if !plan.initialized && desired.joins() {
+        let text = "waiting until a node has joined the other sites: see its log, and the \
+                    condition SitesConnected of every site";
+        plan.waiting = Some(text.to_owned());
+    } else if !plan.initialized {
         plan_bootstrap(desired, status, observed, fresh_id, plan)
             .map_err(halt(HaltReason::BootstrapVolumeLost))?;
     }
@@ -183,7 +208,10 @@ fn plan_membership(
 /// Returns the delay until the next reconcile. Progress inside the database changes no Kubernetes
 /// object, so no watch reports it and it has to be polled.
 fn requeue_after(desired: &Desired, observed: &Observed, plan: &Plan, limits: &Limits) -> Duration {
-    let soon = plan.step != Step::None || (!plan.initialized && all_running(plan, observed));
+    let moves_lease = plan.sites.writes.iter().any(|write| write.record.site.is_empty());
+    let soon = moves_lease
+        || plan.step != Step::None
+        || (!plan.initialized && all_running(plan, observed));
     let upgrade = plan.upgrade.status.as_ref().map(|it| it.phase);
     let power = plan.power.status.as_ref().map(|it| it.state);
     if power == Some(PowerState::Stopped) && plan.resizes.is_empty() {
@@ -194,6 +222,8 @@ fn requeue_after(desired: &Desired, observed: &Observed, plan: &Plan, limits: &L
         matches!(phase, AwaitingFinalize | Refused | RolledBack)
     };
     let active = plan.restarting.is_some()
+        || plan.sites.lease_request.is_some()
+        || plan.sites.removal.is_some()
         || plan.power.is_off
         || plan.restore.is_pending
         || upgrade.is_some_and(|phase| !is_resting(phase))
@@ -212,6 +242,7 @@ fn requeue_after(desired: &Desired, observed: &Observed, plan: &Plan, limits: &L
         (soon, limits.requeue_soon),
         (active, limits.requeue_active),
         (waiting, limits.requeue_waiting),
+        (desired.spec.multi_cluster.is_some(), limits.site_poll_interval),
         (blocked, limits.requeue_blocked),
     ];
     let delays = delays.into_iter().filter_map(|(applies, delay)| applies.then_some(delay));

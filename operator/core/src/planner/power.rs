@@ -26,15 +26,17 @@ pub(super) fn plan_power(
 ) {
     use PowerState::{Draining, Running, Stopped, Stopping};
     let stored = status.power.as_ref().map_or(Running, |power| power.state);
+    let wanted =
+        if plan.sites.stop_blocker.is_some() { Power::Running } else { desired.spec.power };
     let nodes = observed.view().map_or(&[][..], |view| &view.nodes);
     let live = || nodes.iter().filter(|node| node.liveness == Liveness::Live);
     let mut power = PowerPlan {
         status: status.power.clone(),
-        is_off: desired.spec.power == Power::Stopped || stored != Running,
+        is_off: wanted == Power::Stopped || stored != Running,
         has_no_pods: matches!(stored, Stopping | Stopped),
         ..PowerPlan::default()
     };
-    let next = match (desired.spec.power, stored) {
+    let next = match (wanted, stored) {
         (Power::Running, Draining) => {
             let is_maintained =
                 |id: &u32| desired.spec.maintenance.iter().any(|it| it.node_id == *id);

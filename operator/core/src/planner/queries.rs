@@ -46,7 +46,8 @@ impl DecommissionQueries {
             nodes.map(|node| node.node_id)
         };
         let wanted = |id: &u32| decommissions.iter().any(|it| it.node_id == Some(*id));
-        let (candidates, others): (Vec<u32>, Vec<u32>) = with(Membership::Active).partition(wanted);
+        let (mut candidates, others): (Vec<u32>, Vec<u32>) =
+            with(Membership::Active).partition(wanted);
         let small = candidates.len() + others.len() <= REPORTED_NODES_MAX;
         let is_live =
             |id: &u32| nodes.iter().any(|it| it.node_id == *id && it.liveness == Liveness::Live);
@@ -54,11 +55,18 @@ impl DecommissionQueries {
         let together = shrinking.filter_map(|it| it.node_id);
         let together: Vec<u32> =
             together.filter(|id| candidates.contains(id) && is_live(id)).collect();
+        let mut decommissioning = Vec::from_iter(with(Membership::Decommissioning));
+        for node in observed.removed_members() {
+            match node.membership {
+                Membership::Active => candidates.push(node.node_id),
+                _ => decommissioning.push(node.node_id),
+            }
+        }
         Some(DecommissionQueries {
             together: if together.len() > 1 { together } else { Vec::new() },
             candidates,
             reported: if small { others } else { Vec::new() },
-            decommissioning: with(Membership::Decommissioning).collect(),
+            decommissioning,
         })
     }
 }

@@ -1,11 +1,11 @@
 //! Replaces pods that are down, when a new pod is likely to run.
 
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{CrdbClusterStatus, Operation, OperationType};
+use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Operation, OperationType};
 
 use super::gate;
 use super::volumes::is_unblocked_by_restart;
-use crate::observed::{NodeResponse, Observed};
+use crate::observed::{ClusterView, NodeResponse, Observed};
 use crate::plan::{Plan, Step};
 use crate::validate::Desired;
 
@@ -26,14 +26,20 @@ pub(super) fn plan_repair(
     for planned in &plan.slots {
         let Some(view) = observed.slots.get(&planned.slot) else { continue };
         let Some(pod) = &view.pod else { continue };
-        let changed =
-            pod.revision != planned.revision || (pod.has_old_template && pod.failure.is_some());
+        // The join list and the cluster id are not part of the revision.
+        let cannot_join = desired.joins()
+            && matches!(
+                observed.responses.get(&planned.slot),
+                Some(NodeResponse::Uninitialized { .. })
+            );
+        let is_stuck = pod.failure.is_some() || cannot_join;
+        let changed = pod.revision != planned.revision || (pod.has_old_template && is_stuck);
         let outdated = (changed && view.revision == planned.revision)
             || is_unblocked_by_restart(desired, observed, &planned.slot);
         // The cluster may be unhealthy because of this very pod, so its rollback cannot wait.
         let is_rolled_back =
             plan.upgrade.is_rolling_back() && !plan.upgrade.runs(&pod.release, &planned.release);
-        let has_failed = !plan.initialized || pod.failure.is_some() || is_rolled_back;
+        let has_failed = !plan.initialized || is_stuck || is_rolled_back;
         let down = !pod.ready && !pod.terminating && has_failed;
         if !outdated || !down {
             continue;
@@ -55,6 +61,15 @@ pub(super) fn plan_repair(
         if ephemeral && plan.initialized && pod.ran {
             continue;
         }
+        let is_live =
+            observed.member(&planned.slot).is_some_and(|it| it.liveness == Liveness::Live)
+                && observed.sites.records.is_some();
+        if votes
+            && (is_live || !is_rolled_back)
+            && plan.sites.request_lease(format!("restart {}", planned.slot)).is_some()
+        {
+            continue;
+        }
         plan.step = Step::ReplacePod { slot: planned.slot.clone(), pod_uid: pod.uid.clone() };
         return;
     }
@@ -70,8 +85,11 @@ fn are_others_voting(observed: &Observed, slot: &SlotName) -> bool {
 
 /// Whether the nodes of all other slots respond and have been Ready for a while.
 fn are_others_stable(observed: &Observed, plan: &Plan, slot: &SlotName) -> bool {
-    plan.slots.iter().map(|it| &it.slot).filter(|other| *other != slot).all(|other| {
-        observed.responses.get(other).and_then(NodeResponse::view).is_some()
-            && observed.pod(other).is_some_and(|pod| pod.stable && !pod.terminating)
-    })
+    // A canary that cannot reach the others sees them as down, and has no vote to lose.
+    let is_isolated = observed.view().is_none_or(ClusterView::is_outage);
+    (is_isolated || gate::remote_disruption(observed).is_none())
+        && plan.slots.iter().map(|it| &it.slot).filter(|other| *other != slot).all(|other| {
+            observed.responses.get(other).and_then(NodeResponse::view).is_some()
+                && observed.pod(other).is_some_and(|pod| pod.stable && !pod.terminating)
+        })
 }

@@ -1,7 +1,7 @@
 //! Plans rolling restarts.
 //!
 //! A pod is due for a restart if it was created before `spec.upgrade.restartRequest` changed, or
-//! has other security flags or another release than its slot. With `podUpdatePolicy: Rolling`, any
+//! differs from its slot in security flags, site or release. With `podUpdatePolicy: Rolling`, any
 //! outdated revision is due while the maintenance window is open.
 //!
 //! Invariants:
@@ -16,6 +16,7 @@ use crdb_api::v1alpha1::PodUpdatePolicy;
 use super::gate;
 use crate::observed::{NodeSecurity, Observed};
 use crate::plan::{Plan, PlannedDecommission, Step};
+use crate::sites::SiteIdentity;
 use crate::validate::Desired;
 
 /// The reason why a paused upgrade or restart waits.
@@ -30,8 +31,10 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
     }
     let rolls = policy.pod_update_policy == Some(PodUpdatePolicy::Rolling)
         && policy.maintenance_window.as_ref().is_none_or(|window| window.is_open(observed.now));
-    let is_current = |restart: &String, security: NodeSecurity| {
-        (request.is_empty() || restart == request) && security == plan.security
+    let is_current = |restart: &String, security: NodeSecurity, site: &Option<SiteIdentity>| {
+        (request.is_empty() || restart == request)
+            && security == plan.security
+            && *site == plan.sites.node_site
     };
     let (mut due, mut all) = (Vec::new(), 0);
     for planned in &plan.slots {
@@ -48,8 +51,9 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
         all += 1;
         let Some(pod) = &view.pod else { continue };
         let is_updated = |revision: &String| !rolls || *revision == planned.revision;
-        if moves || !is_current(&pod.restart, pod.security) || !is_updated(&pod.revision) {
-            let written = is_current(&view.restart, view.security)
+        if moves || !is_current(&pod.restart, pod.security, &pod.site) || !is_updated(&pod.revision)
+        {
+            let written = is_current(&view.restart, view.security, &view.site)
                 && has_release(&view.release)
                 && is_updated(&view.revision);
             due.push((planned.slot.clone(), pod.uid.clone(), written, moves));
@@ -68,6 +72,8 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
         PAUSED.to_owned()
     } else if let Some(text) = restart_blocker(desired, observed, plan, &slot) {
         text
+    } else if let Some(until) = plan.sites.request_lease(format!("restart {slot}")) {
+        format!("waiting until {until}")
     } else if !written {
         // A pod created from the old template would be due for a restart again.
         "waiting until its StatefulSet is updated".to_owned()
@@ -104,6 +110,7 @@ pub(super) fn restart_blocker(
         |it: &SlotName| observed.is_only_slow(it) && (it == slot || !observed.stalls(it));
     let staying = staying.filter(|it| !(is_exempt(slot) && is_exempt(it)));
     let until = gate::closed_until(desired, observed, Some(slot))
-        .or_else(|| gate::unstable_until(observed, staying))?;
+        .or_else(|| gate::unstable_until(observed, staying))
+        .or_else(|| gate::remote_slowness(observed).filter(|_| !is_exempt(slot)))?;
     Some(format!("waiting until {until}"))
 }

@@ -17,7 +17,7 @@ use super::identity::is_initialized;
 use crate::backup::summary;
 use crate::observed::{Lookup, Observed};
 use crate::plan::Plan;
-use crate::validate::Desired;
+use crate::validate::{Desired, joins};
 
 /// Whether the cluster still lacks the data of the backup from which it starts.
 pub(crate) fn is_restore_pending(
@@ -28,7 +28,11 @@ pub(crate) fn is_restore_pending(
     let is_marked = || observed.volumes.values().any(|volume| volume.mark.awaits_restore);
     match &status.restore {
         Some(restore) => restore.state.is_pending(),
-        None => spec.restore.is_some() && (!is_initialized(status, observed) || is_marked()),
+        // A site that joins gets its data from the others.
+        None => {
+            spec.restore.is_some()
+                && (!(is_initialized(status, observed) || joins(spec)) || is_marked())
+        }
     }
 }
 
@@ -81,6 +85,10 @@ fn follow(
             return report(State::Restoring, "the restore starts once all nodes are ready");
         }
         Lookup::Missing => {
+            if let Some(region) = super::sites::missing_region(desired, observed) {
+                let text = format!("the restore starts once a site in region {region} has joined");
+                return report(State::Restoring, text);
+            }
             let mut restore = CrdbRestore::new(&name, spec);
             restore.metadata.owner_references = Some(vec![desired.owner.clone()]);
             plan.restore.create = Some(Box::new(restore));

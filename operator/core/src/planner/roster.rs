@@ -168,6 +168,11 @@ fn resolve_spec_entries<'a>(
             roster.ignored.push(format!("n{node} belongs to cluster {}", entry.cluster_id));
             continue;
         }
+        let mut remote = observed.view().into_iter().flat_map(|view| &view.remote);
+        if let Some(remote) = remote.find(|it| it.node_id == node) {
+            roster.ignored.push(format!("{} is not a node of this site", remote.name()));
+            continue;
+        }
         let member = node_of(observed, node);
         if let (Some(member), Some(store)) = (member, &entry.store_uuid)
             && member.store_uuid != *store
@@ -180,6 +185,9 @@ fn resolve_spec_entries<'a>(
             Some((slot, holds_slot)) => listed.push(Listed { entry, slot, holds_slot }),
             None if observed.view().is_some() => {
                 roster.ignored.push(format!("the cluster has no n{node}"));
+            }
+            // A new site has no node to ask before it has a slot.
+            None if desired.joins() && observed.volumes.is_empty() && observed.slots.is_empty() => {
             }
             None => roster.unresolved_entry = true,
         }

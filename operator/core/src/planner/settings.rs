@@ -12,7 +12,7 @@ use jiff::SignedDuration;
 
 use crate::declared_settings::{ALLOW_DEGRADED, TRUSTED_CIDRS};
 use crate::node_pod::{READINESS_FAILURES, READINESS_PERIOD_SECONDS};
-use crate::observed::BalancerView;
+use crate::observed::{BalancerView, Observed};
 
 const INITIAL_WAIT: &str = "server.shutdown.initial_wait";
 /// The settings that limit the phases of a node's drain.
@@ -26,12 +26,14 @@ const DRAIN_WAITS: [&str; 4] = [
 /// Returns the settings that differ from what the spec needs, with their new values.
 pub(super) fn changes(
     spec: &CrdbClusterSpec,
-    view: &BalancerView,
+    observed: &Observed,
     members: usize,
 ) -> Vec<(&'static str, String)> {
-    let mut changes = Vec::new();
-    if let Some(current) = view.settings.get(TRUSTED_CIDRS) {
-        let trusted = trusted_cidrs(current, view);
+    let (view, mut changes) = (&observed.balancer, Vec::new());
+    // Every site writes the proxies of all, so that none depends on the coordinator for its own.
+    let knows_proxies = spec.multi_cluster.is_none() || observed.sites.records.is_some();
+    if let Some(current) = view.settings.get(TRUSTED_CIDRS).filter(|_| knows_proxies) {
+        let trusted = trusted_cidrs(current, observed);
         if trusted != *current {
             changes.push((TRUSTED_CIDRS, trusted));
         }
@@ -56,9 +58,11 @@ pub(super) fn changes(
     changes
 }
 
-fn trusted_cidrs(current: &str, view: &BalancerView) -> String {
+fn trusted_cidrs(current: &str, observed: &Observed) -> String {
     let of_users = current.split(',').filter(|entry| entry.contains('/')).map(str::to_owned);
-    let proxies: BTreeSet<_> = view.proxies.iter().filter_map(|pod| pod.ip).collect();
+    let mut proxies: BTreeSet<_> =
+        observed.balancer.proxies.iter().filter_map(|pod| pod.ip).collect();
+    proxies.extend(observed.peer_sites().flat_map(|(_, record)| &record.body.proxies));
     of_users.chain(proxies.iter().map(ToString::to_string)).collect::<Vec<_>>().join(",")
 }
 

@@ -27,6 +27,7 @@ use super::canary::{Verdict, crash, judge};
 use super::gate;
 use super::release::set_release;
 use super::restart::{PAUSED, restart_blocker};
+use super::sites::releases::{self, PeerVerdict};
 use crate::Limits;
 use crate::backup::summary;
 use crate::observed::{
@@ -50,6 +51,8 @@ enum Decision {
     BackUp(Box<CrdbBackup>),
     /// Postpones a finalization that is due, until the given event.
     FinalizeOnce(String),
+    /// Enters the phase Finalizing.
+    BeginFinalize,
     /// Asks the database to finalize.
     Finalize,
     Enter(Phase),
@@ -96,7 +99,7 @@ pub(super) fn plan_upgrade(
         (upgrade.phase, upgrade.phase_time) = (phase, time_of(observed.now));
         first_message(phase).to_owned()
     };
-    upgrade.message = match decision {
+    upgrade.message = match with_lease(decision, observed, plan) {
         Decision::Wait(text) => text,
         Decision::Upgrade(slots) => {
             for planned in plan.slots.iter_mut().filter(|it| slots.contains(&it.slot)) {
@@ -122,6 +125,7 @@ pub(super) fn plan_upgrade(
             plan.upgrade.finalizes = true;
             first_message(Phase::Finalizing).to_owned()
         }
+        Decision::BeginFinalize => enter(&mut upgrade, Phase::Finalizing),
         Decision::Enter(phase) => enter(&mut upgrade, phase),
         Decision::Fail(phase, why) => {
             upgrade.failure = Some(why);
@@ -134,6 +138,22 @@ pub(super) fn plan_upgrade(
         }
     };
     plan.upgrade.status = Some(upgrade);
+}
+
+/// Requests the disruption lease for a decision that needs it, and postpones that until it is held.
+fn with_lease(decision: Decision, observed: &Observed, plan: &mut Plan) -> Decision {
+    let purpose = match &decision {
+        Decision::Upgrade(slots) => {
+            slots.iter().find(|it| !is_broken(observed, it)).map(|it| format!("upgrade {it}"))
+        }
+        Decision::BeginFinalize | Decision::Finalize => Some("finalize the upgrade".to_owned()),
+        _ => None,
+    };
+    match (purpose.and_then(|it| plan.sites.request_lease(it)), decision) {
+        (Some(until), Decision::Upgrade(_)) => Decision::Wait(format!("waiting until {until}")),
+        (Some(until), Decision::BeginFinalize) => Decision::FinalizeOnce(until),
+        (_, decision) => decision,
+    }
 }
 
 /// Returns the record of a new upgrade: to the spec's release, or else to a cluster version that
@@ -230,7 +250,8 @@ impl UpgradePlanner<'_> {
     fn decide(&self) -> Decision {
         let (upgrade, wanted) = (self.upgrade, Release::of(&self.desired.spec));
         let is_withdrawn = wanted != upgrade.to;
-        let is_retried = self.desired.spec.upgrade.retry_request != upgrade.retry_request;
+        let is_retried = self.desired.spec.upgrade.retry_request != upgrade.retry_request
+            || releases::is_refusal_outdated(self.observed, upgrade);
         match upgrade.phase {
             Phase::Finalizing => self.finalizing(),
             _ if self.was_finalized_by_hand() => Decision::Enter(Phase::Finalizing),
@@ -364,7 +385,13 @@ impl UpgradePlanner<'_> {
         let staying = self.staying();
         let mut canaries = staying.iter().filter(|it| it.release == self.upgrade.to).peekable();
         if canaries.peek().is_none() {
-            return self.upgrade_next();
+            let is_repair = staying.iter().any(|it| is_broken(self.observed, &it.slot));
+            return match releases::verdict(self.observed, self.upgrade).filter(|_| !is_repair) {
+                Some(PeerVerdict::Proven) => Decision::Enter(Phase::Rolling),
+                Some(PeerVerdict::Wait(text)) => Decision::Wait(text),
+                Some(PeerVerdict::Failed(why)) => Decision::Fail(Phase::Refused, why),
+                None => self.upgrade_next(),
+            };
         }
         let mut pending = None;
         for planned in canaries {
@@ -454,15 +481,20 @@ impl UpgradePlanner<'_> {
     fn awaiting_finalize(&self) -> Decision {
         let policy = &self.desired.spec.upgrade;
         let wait = |text: &str| Decision::Wait(format!("all nodes are upgraded; {text}"));
-        let since = self.upgrade.phase_time.0.as_second();
-        let due = policy.finalize_delay_seconds().map(|delay| since + i64::from(delay));
         if self.is_finalized() {
             return Decision::End(self.upgrade.to.clone());
         }
         if self.is_held() {
             return wait(&format!("the setting {HOLD} holds the finalization"));
         }
-        match due {
+        if self.plan.sites.is_follower {
+            return wait("the coordinator finalizes");
+        }
+        let since = match releases::upgraded_since(self.observed, self.upgrade) {
+            Ok(since) => since,
+            Err(site) => return wait(&format!("site {site} is not ready for the finalization")),
+        };
+        match policy.finalize_delay_seconds().map(|delay| since + i64::from(delay)) {
             _ if policy.finalize_request == self.upgrade.id => {}
             _ if policy.paused => return wait(PAUSED),
             None => return wait("finalize with kubectl crdb upgrade finalize"),
@@ -473,7 +505,7 @@ impl UpgradePlanner<'_> {
         }
         // A node that fails may be the reason for a rollback, so that must stay possible.
         gate::closed_until(self.desired, self.observed, None)
-            .map_or(Decision::Enter(Phase::Finalizing), Decision::FinalizeOnce)
+            .map_or(Decision::BeginFinalize, Decision::FinalizeOnce)
     }
 
     fn finalizing(&self) -> Decision {

@@ -34,7 +34,9 @@ pub fn can_read_zone_configs(observed: &Observed, limits: &Limits) -> bool {
     observed.view().is_some_and(|view| {
         let mut members =
             view.nodes.iter().filter(|it| it.membership != Membership::Decommissioned);
-        !view.is_outage() && members.all(is_settled)
+        !view.is_outage()
+            && members.all(is_settled)
+            && view.remote.iter().all(|it| it.is_live() || it.downtime >= limits.zone_config_pause)
     })
 }
 

@@ -52,7 +52,8 @@ impl StatusInputs<'_> {
                 return update(reason, text);
             }
         }
-        let down: Vec<String> = self.down_members().map(|node| self.name_of(node)).collect();
+        let mut down: Vec<String> = self.down_members().map(|node| self.name_of(node)).collect();
+        down.extend(self.down_remote_members());
         if !down.is_empty() {
             return update(Reason::NodeDown, format!("not alive: {}", down.join(", ")));
         }
@@ -101,13 +102,17 @@ impl StatusInputs<'_> {
             matches!(response, Some(NodeResponse::Uninitialized { .. }))
         });
         let id = self.plan.cluster_id.as_deref().unwrap_or("unknown");
-        (self.plan.initialized && empty && !self.plan.slots.is_empty()).then(|| {
-            format!(
-                "no node has a store of cluster {id}, which was initialized: the data is \
+        (self.plan.initialized
+            && empty
+            && !self.plan.slots.is_empty()
+            && self.plan.sites.remote_members == 0)
+            .then(|| {
+                format!(
+                    "no node has a store of cluster {id}, which was initialized: the data is \
                  missing, and the operator will not initialize a new cluster. Restore the \
                  volumes, or delete this object and its volumes and declare the cluster again"
-            )
-        })
+                )
+            })
     }
 
     /// Describes each lost node, with the reason and the action that follows.

@@ -34,6 +34,10 @@ impl StatusInputs<'_> {
             }
             "spec.reconcile is Enabled".to_owned()
         } else if let Some(closed) = &self.plan.closed_budget {
+            if self.plan.sites.lease_wait.as_ref() == Some(&closed.until) {
+                let text = format!("evictions (kubectl drain) wait until {}", closed.until);
+                return (EVICTION_ALLOWED, State::False, Reason::AwaitingLease, text);
+            }
             closed.until.clone()
         } else {
             return (EVICTION_ALLOWED, State::True, Reason::BudgetAvailable, String::new());

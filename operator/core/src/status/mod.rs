@@ -15,6 +15,7 @@ mod progress;
 mod replication;
 mod restore;
 mod rows;
+mod sites;
 mod storage;
 mod summary;
 mod tls;
@@ -49,6 +50,9 @@ use crate::planner::{is_initialized, is_restore_pending};
 use crate::reason::Reason;
 use crate::{Limits, allowlist, databases, declared_settings};
 
+/// The conditions that only an object with `spec.multiCluster` has.
+const SITE_CONDITIONS: [&str; 2] = [conditions::SITES_CONNECTED, conditions::SITES_IN_SYNC];
+
 /// Returns the status for an invalid spec. Availability and certificates are still reported; other
 /// fields keep their values.
 pub fn invalid(
@@ -69,6 +73,11 @@ pub fn invalid(
         available(initialized, observed, limits),
         (conditions::PROGRESSING, State::False, Reason::SpecInvalid, message.clone()),
     ];
+    if cluster.spec.multi_cluster.is_some() {
+        updates.extend(
+            SITE_CONDITIONS.map(|it| (it, State::False, Reason::SpecInvalid, message.clone())),
+        );
+    }
     let policy = Policy::of(cluster, observed);
     if let Some(inputs) = TlsInputs::new(policy.as_ref(), observed, None, now.0.as_second()) {
         let tls = inputs.status(&status);
@@ -134,6 +143,7 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
         upgrade: plan.upgrade.status.clone(),
         power: inputs.power(now),
         restore: plan.restore.status.clone(),
+        multi_cluster: inputs.multi_cluster(),
         cluster_settings: declared_settings::rows(
             &desired.spec,
             &declared_settings::recorded(before, inputs.observed),
@@ -153,7 +163,7 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
         node_rows: rows,
     };
     // A halted plan lacks slots or decommissions, so keep what was known about them.
-    if plan.slots.is_empty() {
+    if plan.slots.is_empty() && (plan.halt.is_some() || !desired.joins()) {
         status.pools.clone_from(&before.pools);
         status.node_rows.clone_from(&before.node_rows);
     }
@@ -167,6 +177,22 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
         status.upgrade.clone_from(&before.upgrade);
         status.power.clone_from(&before.power);
     }
+    if inputs.is_delegated(status.multi_cluster.as_ref()) {
+        status.cluster_settings.clear();
+        status.databases.clear();
+    }
+    set_conditions(inputs, &mut status, now);
+    rows::truncate_rows(&mut status.node_rows, NODE_ROWS_MAX);
+    status
+}
+
+/// Sets all conditions of a status whose other fields are complete.
+fn set_conditions(inputs: &StatusInputs<'_>, status: &mut CrdbClusterStatus, now: &Time) {
+    let desired = inputs.desired;
+    let of_sites = inputs.site_conditions(status.multi_cluster.as_ref());
+    status
+        .conditions
+        .retain(|it| !SITE_CONDITIONS.contains(&it.type_.as_str()) || !of_sites.is_empty());
     let of_settings = declared_settings::condition(&status.cluster_settings);
     status
         .conditions
@@ -181,16 +207,14 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
     status
         .conditions
         .retain(|it| it.type_ != conditions::CERTIFICATES_BOUND || of_binding.is_some());
-    let mut updates = inputs.conditions(&status, now);
+    let mut updates = inputs.conditions(status, now);
     updates.extend(of_databases.into_iter().chain(of_settings).chain(of_binding));
-    updates.extend(of_allowlist);
+    updates.extend(of_allowlist.into_iter().chain(of_sites));
     for (type_, state, reason, message) in &updates {
         let new = condition(type_, *state, reason.as_str(), message, desired.generation, now);
         set_condition(&mut status.conditions, new);
     }
-    inputs.set_summary(&mut status, &updates, now);
-    rows::truncate_rows(&mut status.node_rows, NODE_ROWS_MAX);
-    status
+    inputs.set_summary(status, &updates, now);
 }
 
 /// Returns the delay until the next reconcile: the plan's, adjusted for name conflicts, and for
@@ -244,6 +268,9 @@ pub fn should_write(
 fn without_counters(status: &CrdbClusterStatus) -> CrdbClusterStatus {
     let mut status = status.clone();
     status.observed_time = None;
+    for site in status.multi_cluster.iter_mut().flat_map(|it| &mut it.sites) {
+        site.heartbeat_time = None;
+    }
     for row in &mut status.node_rows {
         row.ranges = 0;
         row.leases = 0;
@@ -395,6 +422,8 @@ impl StatusInputs<'_> {
         ];
         if self.plan.restore.is_pending {
             restore::withhold(&mut updates, status.restore.as_ref());
+        } else if self.plan.sites.is_closed {
+            restore::withhold(&mut updates, None);
         }
         updates
     }
@@ -405,7 +434,9 @@ impl StatusInputs<'_> {
         let text = format!("{ready} of {wanted} nodes are ready");
         let all = State::from(ready == wanted && wanted > 0);
         let (state, reason, text) = match &self.plan.halt {
-            Some(halt) if halt.reason == HaltReason::SpecInvalid => {
+            Some(halt)
+                if matches!(halt.reason, HaltReason::SpecInvalid | HaltReason::SiteRemoved) =>
+            {
                 (State::False, halt.reason.into(), halt.message.clone())
             }
             _ if self.desired.spec.reconcile == Reconcile::Paused => (

@@ -131,6 +131,9 @@ impl StatusInputs<'_> {
     /// Computes the Progressing condition when the operator has no step under way.
     fn idle(&self, ready: u32, wanted: u32) -> ConditionUpdate {
         let update = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
+        if let Some((reason, text)) = &self.plan.sites.stop_blocker {
+            return update(State::from(*reason == Reason::StopPending), *reason, text.clone());
+        }
         if let Some(text) = &self.plan.pending_drain {
             return update(State::True, Reason::DrainPending, text.clone());
         }

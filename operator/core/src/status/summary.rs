@@ -16,7 +16,7 @@ use crate::observed::{ImageCheck, Lookup};
 use crate::reason::Reason;
 
 /// The conditions that count, causes before their effects.
-const SOURCES: [&str; 11] = [
+const SOURCES: [&str; 13] = [
     DEGRADED,
     PROGRESSING,
     DECOMMISSIONING,
@@ -28,6 +28,8 @@ const SOURCES: [&str; 11] = [
     DATABASES_READY,
     SETTINGS_APPLIED,
     CONSTRAINTS_SATISFIED,
+    conditions::SITES_CONNECTED,
+    conditions::SITES_IN_SYNC,
 ];
 
 /// The work that waits for the repair of ranges, and so progresses with it.

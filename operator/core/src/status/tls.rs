@@ -9,7 +9,9 @@ use crdb_api::v1alpha1::{
 
 use super::inputs::ConditionUpdate;
 use super::rows::NODE_ROWS_MAX;
-use crate::certificates::{BindingState, Policy, overlap_end, pending_slots, pending_users};
+use crate::certificates::{
+    BindingState, Policy, overlap_end, pending_sites, pending_slots, pending_users,
+};
 use crate::observed::{
     Certificate, Holder, NodeResponse, NodeSecurity, Observed, TlsProblemKind, TlsSecrets,
     Validity, time_of,
@@ -133,8 +135,11 @@ impl<'a> TlsInputs<'a> {
             RotationPhase::DropOld => "the bundle without the old CA",
         };
         let pending = pending_slots(self.secrets, self.observed);
+        let sites = pending_sites(self.policy, self.observed).into_iter().cloned();
+        let sites = Vec::from_iter(sites).join(", ");
         let message = match overlap_end(self.policy, self.secrets) {
             _ if !pending.is_empty() => format!("waiting for {} to load {what}", list(&pending)),
+            _ if !sites.is_empty() => format!("waiting for the sites {sites} to load {what}"),
             Some(end) => format!("clients have until {} to load {what}", time_of(end).0),
             None => match pending_users(self.secrets, self.now).first() {
                 Some(user) => format!("waiting for the Secret of CrdbUser {user} to get {what}"),

@@ -21,18 +21,22 @@ use crate::{Limits, backup, user};
 const HARMLESS_FOR_CLUSTERS: &str = "AllNodesReady AllReplicated Applied AsExpected \
     AwaitingFinalize Bootstrapped Bound BudgetAvailable BudgetSpent Disabled Ephemeral Idle \
     NoBudget None Paused PlaintextClients QuorumHealthy Ready RotatingCA Satisfied Stopped Valid \
-    VolumesRetained";
+    VolumesRetained AwaitingLease Connected InSync RemovingSite";
 /// The same for jobs and schedules, and their work that ends in DeadlineExceeded.
-const HARMLESS_FOR_BACKUPS: &str = "Cancelling NoBackup NoDrill Running Starting Succeeded";
-const HARMLESS_FOR_USERS: &str = "Applied Insecure";
+const HARMLESS_FOR_BACKUPS: &str =
+    "Cancelling NoBackup NoDrill NotCoordinator Running Starting Succeeded";
+const HARMLESS_FOR_USERS: &str = "Applied Insecure NotCoordinator";
 
 /// The problems of a cluster that stall no change, with their conditions.
-const RISKS: [(Reason, &str, State); 9] = [
+const RISKS: [(Reason, &str, State); 12] = [
     (Reason::CertificateExpiring, conditions::CERTIFICATES_VALID, State::False),
+    (Reason::CoordinatorPending, conditions::SITES_IN_SYNC, State::False),
     (Reason::EvictionBlocked, conditions::EVICTION_ALLOWED, State::False),
     (Reason::Grandfathered, conditions::SPEC_ALLOWED, State::False),
     (Reason::NotBound, conditions::CERTIFICATES_BOUND, State::False),
+    (Reason::NotRevoked, conditions::SITES_IN_SYNC, State::False),
     (Reason::ReducedCapacity, conditions::LOAD_BALANCER_READY, State::True),
+    (Reason::SpecDiffers, conditions::SITES_IN_SYNC, State::False),
     (Reason::StaleIntent, conditions::DECOMMISSIONING, State::False),
     (Reason::UnderReplicated, conditions::FULLY_REPLICATED, State::False),
     (Reason::Unsatisfiable, conditions::CONSTRAINTS_SATISFIED, State::False),

@@ -82,6 +82,12 @@ pub(super) fn declared(
             Password { text: provided(user, source, &observed.source)?, is_generated: false }
         }
         (None, Some(Credential::Password(stored))) if stored.is_generated => stored,
+        // Each new coordinator would replace the password.
+        (None, _) if cluster.object.spec.multi_cluster.is_some() => {
+            let text = "a site generates no password: set spec.passwordSecret with the same \
+                        password at every site, or use authentication Certificate";
+            return Err(Reason::PasswordNotFound.with(text));
+        }
         (None, _) => Password { text: fresh_password.to_owned(), is_generated: true },
     };
     Ok(Login::Known(Credential::Password(password)))

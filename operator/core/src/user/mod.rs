@@ -31,4 +31,6 @@ pub use self::credential::{Credential, Login, Password};
 pub use self::observed::{ClusterAccess, Observed, SourceSecret, StoredSecret};
 pub use self::plan::{AccessCall, Change, Plan, Update, has_finalizer, plan, wants_finalizer};
 pub use self::problem::{Problem, Reason};
-pub use self::status::{Applied, Outcome, events, record, requeue_after, status, waiting};
+pub use self::status::{
+    Applied, Outcome, events, record, requeue_after, secret_only, status, waiting,
+};

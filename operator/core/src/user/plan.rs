@@ -22,6 +22,8 @@ pub enum Plan {
     Wait(Problem),
     /// The SQL user and the Secret are brought up to date.
     Update(Box<Update>),
+    /// Only the Secret is written, because the SQL user is the coordinator's to manage.
+    SecretOnly(Box<Login>),
     /// The SQL user is dropped, and then the finalizer is removed.
     Drop {
         /// Whether a failure keeps the finalizer. It does not for a user that was never confirmed.
@@ -104,10 +106,7 @@ pub fn plan(user: &CrdbUser, observed: &Observed, fresh_password: &str, limits: 
     if user.metadata.deletion_timestamp.is_some() {
         return plan_deletion(user, observed);
     }
-    match plan_update(user, observed, fresh_password, limits) {
-        Ok(update) => Plan::Update(Box::new(update)),
-        Err(problem) => Plan::Wait(problem),
-    }
+    plan_update(user, observed, fresh_password, limits).unwrap_or_else(Plan::Wait)
 }
 
 fn plan_update(
@@ -115,7 +114,7 @@ fn plan_update(
     observed: &Observed,
     fresh_password: &str,
     limits: &Limits,
-) -> Result<Update, Problem> {
+) -> Result<Plan, Problem> {
     validate(user)?;
     let name = &user.spec.cluster;
     let Some(cluster) = live_cluster(observed) else {
@@ -138,6 +137,9 @@ fn plan_update(
         ))),
         _ => credential::declared(user, cluster, observed, fresh_password, limits),
     };
+    if cluster.object.remote_coordinator().is_some() {
+        return Ok(Plan::SecretOnly(Box::new(login?)));
+    }
     let is_managed = manages(user, cluster_id);
     let unreachable = obstacle(&cluster.object);
     // A user that exists is kept up as far as possible: a revocation must not wait for a password,
@@ -173,7 +175,7 @@ fn plan_update(
         Change { revoke: recorded.difference(&grant), grant }
     });
     let (cluster_id, unreachable) = (cluster_id.to_owned(), unreachable.filter(|_| !is_settled));
-    Ok(Update {
+    Ok(Plan::Update(Box::new(Update {
         cluster_id,
         is_managed,
         recorded,
@@ -182,7 +184,7 @@ fn plan_update(
         login,
         stored,
         is_login_applied,
-    })
+    })))
 }
 
 fn plan_deletion(user: &CrdbUser, observed: &Observed) -> Plan {
@@ -197,6 +199,9 @@ fn plan_deletion(user: &CrdbUser, observed: &Observed) -> Plan {
     let Some(id) = initialized_id(&cluster.object) else {
         return release("its cluster is not initialized");
     };
+    if cluster.object.remote_coordinator().is_some() {
+        return release("this site is not the coordinator");
+    }
     match obstacle(&cluster.object) {
         // Even without a record: the operator may have stopped just after creating the user.
         None => Plan::Drop { must_succeed: manages(user, id) },

@@ -16,6 +16,7 @@ pub enum Reason {
     DuplicateUser,
     Insecure,
     NameConflict,
+    NotCoordinator,
     ObjectMissing,
     PasswordInvalid,
     PasswordNotAllowed,
@@ -49,6 +50,7 @@ impl Reason {
         Reason::DuplicateUser,
         Reason::Insecure,
         Reason::NameConflict,
+        Reason::NotCoordinator,
         Reason::ObjectMissing,
         Reason::PasswordInvalid,
         Reason::PasswordNotAllowed,
@@ -63,7 +65,7 @@ impl Reason {
     /// Returns the meaning of the reason for a deployer.
     pub fn class(self) -> Class {
         match self {
-            Reason::Applied | Reason::Insecure => Class::Current,
+            Reason::Applied | Reason::Insecure | Reason::NotCoordinator => Class::Current,
             Reason::ClusterNotFound
             | Reason::ClusterNotReady
             | Reason::ClusterPaused

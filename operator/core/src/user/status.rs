@@ -126,13 +126,7 @@ pub fn status(
         _ => user.status.clone().unwrap_or_default(),
     };
     if let Some(credential) = &outcome.written {
-        status.secret_name = Some(user.secret_name());
-        status.certificate_not_after = match credential {
-            Credential::Password(_) => None,
-            Credential::Certificate(pair) => {
-                jiff::Timestamp::from_second(pair.certificate.validity.not_after).ok().map(Time)
-            }
-        };
+        note_secret(&mut status, user, credential);
     }
     let privileges = match applied {
         Some(Applied::Done(missing)) if !missing.is_empty() => {
@@ -158,6 +152,36 @@ pub fn status(
         state(privileges, Reason::Applied.with("")),
     ];
     with_conditions(user, status, all, now, limits)
+}
+
+fn note_secret(status: &mut CrdbUserStatus, user: &CrdbUser, credential: &Credential) {
+    status.secret_name = Some(user.secret_name());
+    status.certificate_not_after = match credential {
+        Credential::Password(_) => None,
+        Credential::Certificate(pair) => {
+            jiff::Timestamp::from_second(pair.certificate.validity.not_after).ok().map(Time)
+        }
+    };
+}
+
+/// Returns the status after a Secret was written at another site than the coordinator.
+pub fn secret_only(
+    user: &CrdbUser,
+    credential: &Credential,
+    now: &Time,
+    limits: &Limits,
+) -> CrdbUserStatus {
+    let mut status = user.status.clone().unwrap_or_default();
+    note_secret(&mut status, user, credential);
+    let text = "the Secret is written. The same CrdbUser at the coordinator manages the SQL user";
+    let states = [State::True, State::Unknown, State::Unknown];
+    with_conditions(
+        user,
+        status,
+        states.map(|it| (it, Reason::NotCoordinator.with(text))),
+        now,
+        limits,
+    )
 }
 
 fn failure(user: &CrdbUser, applied: &Applied) -> Option<Problem> {
@@ -219,7 +243,8 @@ pub fn events(old: &CrdbUserStatus, new: &CrdbUserStatus) -> Vec<ClusterEvent> {
     let mut events = Vec::new();
     let [before, ready] = [old, new].map(|it| conditions::find(&it.conditions, conditions::READY));
     if let Some(ready) = ready.filter(|it| before.is_none_or(|before| before.reason != it.reason)) {
-        let is_normal = ["Applied", "ClusterNotReady"].contains(&ready.reason.as_str());
+        let is_normal =
+            ["Applied", "ClusterNotReady", "NotCoordinator"].contains(&ready.reason.as_str());
         events.push(event(!is_normal, &ready.reason, ready.message.clone()));
     }
     if let (Some(old), Some(new)) = (&old.certificate_not_after, &new.certificate_not_after)

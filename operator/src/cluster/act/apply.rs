@@ -348,6 +348,7 @@ pub(crate) async fn mark_volume(
         (keys::ANNOTATION_SIZE, mark.size.map(|bytes| bytes.to_string())),
         (keys::ANNOTATION_SETTINGS, (!mark.settings.is_empty()).then(|| mark.settings.join(","))),
         (keys::ANNOTATION_SECURITY, mark.security.map(|level| level.as_str().to_owned())),
+        (keys::ANNOTATION_SITE, mark.site.clone()),
         (keys::ANNOTATION_RELEASE, mark.release.clone()),
         (keys::ANNOTATION_AWAITS_RESTORE, mark.awaits_restore.then(|| "true".to_owned())),
     ];

@@ -1,7 +1,7 @@
 //! Carries out a plan, without making decisions.
 //!
 //! ```text
-//! apply the objects -> mark volumes and pods -> resize volumes -> renew drains
+//! apply the objects -> mark volumes and pods -> write site records -> resize volumes -> drains
 //!   -> update the load balancer -> write settings -> create a restore or backup
 //!   -> finalize an upgrade -> record and execute the step -> create databases
 //!   -> write zone configurations
@@ -13,6 +13,7 @@ mod apply;
 mod balancer;
 mod databases;
 mod jobs;
+mod sites;
 mod step;
 mod upkeep;
 mod zone_configs;
@@ -78,12 +79,14 @@ pub(super) async fn act(
 }
 
 /// Releases or protects the claims of a cluster that is otherwise left alone, because it is paused,
-/// halted or invalid. Its namespace can be deleted all the same.
+/// halted or invalid. Its namespace can be deleted all the same. A site also closes its budget,
+/// because it will lose the disruption lease.
 pub(super) async fn follow_protection(
     ctx: &Context,
     object: &ClusterObject<'_>,
     observed: &Observed,
 ) -> Result<(), Error> {
+    Box::pin(sites::close_budget(ctx, object, observed)).await?;
     let marks = release_marks(object.cluster().is_protected(), observed);
     mark_volumes(ctx, &object.key.namespace, observed, &marks).await
 }
@@ -152,10 +155,16 @@ async fn update_nodes(
         apply::mark_unready(client, namespace, &slot.pod(), uid, &now()).await?;
     }
     let executor = StepExecutor { client, admin, namespace, observed };
+    let mut sites = Ok(());
+    if !plan.sites.writes.is_empty() || plan.sites.removal.is_some() {
+        object.check_unchanged().await?;
+        ctx.check_leading().await?;
+        sites = Box::pin(executor.update_sites(&plan.sites, ctx.fault)).await;
+    }
     outcome.refused_resizes = executor.resize(&plan.resizes).await?;
     outcome.is_drained = executor.drain_all(&plan.power).await;
     // A failure here must not block the step, which may be the repair of the node at fault.
-    let upkeep = executor.renew_drains(&plan.drained).await;
+    let upkeep = sites.and(executor.renew_drains(&plan.drained).await);
     let upkeep = upkeep.and(executor.update_balancer(&plan.balancer).await);
     let mut upkeep = upkeep.and(executor.write_settings(plan, &mut outcome.settings).await);
     upkeep = upkeep.and(Box::pin(jobs::update(client, namespace, plan)).await);

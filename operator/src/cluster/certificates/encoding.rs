@@ -18,10 +18,14 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 
+use crate::cluster::site_bundle;
+
 /// The entries that the Secret of the CA has during a rotation.
 const NEXT_CERTIFICATE: &str = "next.crt";
 const NEXT_KEY: &str = "next.key";
 const PREVIOUS_CERTIFICATE: &str = "previous.crt";
+/// The entry with the CAs of the other sites.
+const SITES: &str = "sites.json";
 
 /// One of the Secrets that the operator writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,6 +122,7 @@ pub(crate) fn decode_trust(secret: &Secret) -> Trust {
     let loaded_at = annotation(secret, keys::ANNOTATION_ROTATION_LOADED).parse::<u32>();
     let named_at = annotation(secret, keys::ANNOTATION_NAMED).parse::<u32>();
     Trust {
+        sites: site_bundle::decode(&entry(secret, SITES)),
         named_at: named_at.ok().map(i64::from),
         current: authorities(SECRET_CERTIFICATE, SECRET_KEY),
         next: authorities(NEXT_CERTIFICATE, NEXT_KEY),
@@ -288,6 +293,7 @@ fn trust_contents(trust: Trust) -> Contents {
         (SECRET_KEY, trust.current.key.unwrap_or_default().0),
         (NEXT_CERTIFICATE, bundle_pem(&trust.next.certificates)),
         (NEXT_KEY, trust.next.key.unwrap_or_default().0),
+        (SITES, site_bundle::encode(&trust.sites)),
         (PREVIOUS_CERTIFICATE, bundle_pem(&trust.previous)),
     ];
     let loaded_at = trust.loaded_at.map(|second| second.to_string()).unwrap_or_default();

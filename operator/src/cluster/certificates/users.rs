@@ -29,7 +29,9 @@ pub(super) async fn read(
         let list = user.status.as_ref().map_or(&[][..], |status| &status.conditions);
         if user.spec.cluster == cluster
             && user.metadata.deletion_timestamp.is_none()
-            && conditions::is_true(list, conditions::LOGIN_READY)
+            && [conditions::LOGIN_READY, conditions::READY]
+                .iter()
+                .any(|it| conditions::is_true(list, it))
             && let Some(secret) = secrets.get_opt(&user.secret_name()).await?
             && is_own(&user, &secret.metadata)
         {

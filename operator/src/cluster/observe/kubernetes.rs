@@ -10,6 +10,7 @@ use crdb_operator_core::observed::{
     VolumeView, has_elapsed,
 };
 use crdb_operator_core::privilege::Privilege;
+use crdb_operator_core::sites::SiteIdentity;
 use crdb_operator_core::{Limits, quantity};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{
@@ -77,6 +78,8 @@ pub(crate) async fn read_objects(
     observed.external_address = external_address(&services, cluster);
     let budget = budgets.iter().find(|it| it.name_any() == names::cluster_object(cluster.name));
     observed.disruptions_allowed = budget.and_then(|it| it.status.as_ref()?.disruptions_allowed);
+    // The pods are listed later, so they show every eviction that this budget has allowed.
+    observed.sites.closed_budget = budget.and_then(closed_minimum);
     let pods = list::<Pod>(client, cluster).await?;
     let now = now();
     observed.now = now.0.as_second();
@@ -112,6 +115,15 @@ pub(crate) async fn read_objects(
         }
     }
     Ok(observed)
+}
+
+/// Returns the `minAvailable` of a budget that allows no eviction and has none in flight.
+fn closed_minimum(budget: &PodDisruptionBudget) -> Option<usize> {
+    let status = budget.status.as_ref()?;
+    let is_closed = status.observed_generation == budget.metadata.generation
+        && status.disruptions_allowed == Some(0)
+        && status.disrupted_pods.as_ref().is_none_or(BTreeMap::is_empty);
+    usize::try_from(status.desired_healthy?).ok().filter(|_| is_closed)
 }
 
 async fn list<K>(client: &Client, cluster: &ClusterRef<'_>) -> Result<Vec<K>, kube::Error>
@@ -204,6 +216,7 @@ fn slot_view(set: &StatefulSet, pod: Option<PodView>) -> SlotView {
             .unwrap_or_default(),
         restart: template.map(|it| annotation(it, keys::ANNOTATION_RESTART)).unwrap_or_default(),
         security: NodeSecurity::from_arguments(arguments(set.spec.template.spec.as_ref())),
+        site: SiteIdentity::from_arguments(arguments(set.spec.template.spec.as_ref())),
         privileges: Privilege::of_template(&set.spec.template),
         locality: locality(set).unwrap_or_default(),
         claim: claim_template(set),
@@ -239,6 +252,7 @@ fn pod_view(pod: &Pod, set: &StatefulSet, now: &Time, limits: &Limits) -> PodVie
         revision: revision_of(&pod.metadata),
         restart: annotation(&pod.metadata, keys::ANNOTATION_RESTART),
         security: NodeSecurity::from_arguments(arguments(pod.spec.as_ref())),
+        site: SiteIdentity::from_arguments(arguments(pod.spec.as_ref())),
         certificates_mark: annotation(&pod.metadata, keys::ANNOTATION_CERTIFICATES),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         ip: status.pod_ip,
@@ -355,6 +369,7 @@ pub(crate) fn volume_view(claim: &PersistentVolumeClaim) -> VolumeView {
                 .map(|names| names.split(',').map(str::to_owned).collect())
                 .unwrap_or_default(),
             security: text(keys::ANNOTATION_SECURITY).map(|it| SecurityLevel::parse(&it)),
+            site: text(keys::ANNOTATION_SITE),
             release: text(keys::ANNOTATION_RELEASE),
             awaits_restore: text(keys::ANNOTATION_AWAITS_RESTORE).is_some(),
             labelled: claim.labels().contains_key(keys::LABEL_CLUSTER)

@@ -21,6 +21,7 @@ mod jobs;
 mod kubernetes;
 mod leftovers;
 mod machines;
+mod sites;
 mod storage_classes;
 
 use crdb_api::conditions;
@@ -42,6 +43,7 @@ pub(super) async fn observe_objects(
     let cluster = ClusterRef { name: &key.name, namespace: &key.namespace, uid: &uid };
     let mut observed = read_objects(&ctx.client, &cluster, &ctx.limits).await?;
     observed.trust_domain = Some(ctx.trust_domain.clone());
+    sites::read_spec(object.cluster(), &mut observed);
     Box::pin(jobs::read(&ctx.client, object.cluster(), &mut observed)).await;
     observed.has_leftover_certificates =
         Box::pin(leftovers::has_certificates(&ctx.client, object.cluster(), &observed)).await?;
@@ -124,6 +126,7 @@ async fn query(
         applied_at.is_some_and(|at| at.elapsed() < ctx.limits.reapply_interval);
     observed.machines = machines::read(ctx, key, desired, observed).await;
     observed.retaining_classes = storage_classes::read(&ctx.client, desired, observed).await;
+    Box::pin(sites::read(ctx, key, desired, observed)).await;
     let queries = DecommissionQueries::select(desired, &object.status(), observed);
     let together = queries.as_ref().map(|queries| queries.together.clone()).unwrap_or_default();
     let (settings, joint_preflight, (preflights, progress), zone_configs) = tokio::join!(

@@ -313,6 +313,7 @@ impl World {
             newest_version: None,
             statements: None,
             nodes: self.members(),
+            remote: Vec::new(),
             unread: BTreeSet::new(),
             ranges: Some(RangeCounts {
                 total: self.ranges.len() as u64,

@@ -1,0 +1,13 @@
+//! The data of a database that spans several Kubernetes clusters. Each *site* has its own
+//! CrdbCluster and operator, and the operators share nothing but records in the database.
+//!
+//! `planner::sites` makes the decisions, and `certificates::sites` those about trust.
+
+mod record;
+mod spec;
+
+pub use self::record::{
+    FailedRelease, Lease, LeaseState, RawRecord, ReleaseRecord, SharedRecord, SiteRecord, Stored,
+};
+pub use self::spec::SiteIdentity;
+pub(crate) use self::spec::{digest, own_hosts, shared_fields, violations};

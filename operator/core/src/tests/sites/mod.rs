@@ -1,0 +1,205 @@
+//! Tests of the coordination between sites.
+
+mod world;
+
+use std::time::Duration;
+
+use crdb_api::conditions::{self, PROGRESSING, READY, SITES_IN_SYNC};
+use crdb_api::v1alpha1::{CrdbClusterStatus, UpgradePhase};
+use serde_json::{Value, json};
+
+use self::world::{BROKEN, Site, World, object};
+use crate::Limits;
+use crate::observed::{NodeResponse, Records};
+use crate::plan::Step;
+use crate::planner::plan;
+use crate::sites::RawRecord;
+use crate::validate::validate;
+
+fn worlds() -> impl Iterator<Item = World> {
+    (0..10).map(World::new)
+}
+
+fn condition(site: &Site, type_: &str) -> String {
+    let found = conditions::find(&site.status.conditions, type_).unwrap();
+    format!("{}: {}", found.reason, found.message)
+}
+
+fn phases(world: &World) -> [Option<UpgradePhase>; 3] {
+    world.sites.each_ref().map(|site| site.status.upgrade.as_ref().map(|it| it.phase))
+}
+
+#[test]
+fn restarts_and_evictions_take_turns_and_none_starves() {
+    for mut world in worlds() {
+        world.sites.iter_mut().for_each(|site| site.evictions = 3);
+        world.run(30);
+        world.edit_all(&json!({"upgrade": {"restartRequest": "1"}}));
+        world.run(900);
+        for site in &world.sites {
+            assert_eq!((site.evictions, &site.plan.restarting), (0, &None), "seed {}", world.seed);
+        }
+    }
+}
+
+#[test]
+fn the_lease_of_a_dead_operator_expires() {
+    let mut world = World::new(0);
+    while world.sites[0].plan.sites.lease_wait.is_some() {
+        world.run(1);
+    }
+    world.sites[0].is_managed = false;
+    world.edit_all(&json!({"upgrade": {"restartRequest": "1"}}));
+    world.run(240);
+    assert!(condition(&world.sites[1], PROGRESSING).contains("until site us releases"));
+    world.run(240);
+    assert_eq!(world.sites.each_ref().map(|site| site.started.len()), [0, 1, 1]);
+}
+
+#[test]
+fn one_canary_fails_for_all_sites() {
+    for mut world in worlds() {
+        world.edit_all(&json!({"version": BROKEN}));
+        world.run(300);
+        let started = world.sites.iter().flat_map(|site| &site.started);
+        assert_eq!(started.filter(|it| it.ends_with(BROKEN)).count(), 1, "seed {}", world.seed);
+        let count = |phase| phases(&world).iter().filter(|it| **it == Some(phase)).count();
+        let counts = [UpgradePhase::RolledBack, UpgradePhase::Refused].map(count);
+        assert_eq!(counts, [1, 2], "seed {}", world.seed);
+    }
+}
+
+#[test]
+fn the_coordinator_finalizes_once_the_last_site_is_upgraded() {
+    let upgrade = json!({"version": "v0.3.0", "upgrade": {"finalizeAfterSeconds": 0, "canary": {"soakSeconds": 20}}});
+    for mut world in worlds() {
+        world.edit_all(&upgrade);
+        world.sites[2].patch = json!({});
+        world.run(300);
+        let awaiting = Some(UpgradePhase::AwaitingFinalize);
+        assert_eq!(phases(&world), [awaiting, awaiting, None], "seed {}", world.seed);
+        world.sites[2].patch = json!({"version": "v0.4.0"});
+        world.run(60);
+        assert!(condition(&world.sites[2], PROGRESSING).contains("at most two versions"));
+        world.edit_all(&upgrade);
+        world.run(300);
+        assert_eq!(
+            (phases(&world), world.finalized_by),
+            ([None; 3], Some("us")),
+            "seed {}",
+            world.seed
+        );
+    }
+}
+
+#[test]
+fn a_stop_that_costs_a_quorum_needs_all_sites_and_drains_only_local_nodes() {
+    let mut world = World::new(0);
+    world.sites[1].patch = json!({"power": "Stopped"});
+    world.run(60);
+    assert!(condition(&world.sites[1], PROGRESSING).starts_with("StopRefused"));
+    world.edit_all(&json!({"power": "Stopped"}));
+    world.run(40);
+    assert_eq!(world.sites.map(|site| site.plan.power.drains), [[1], [2], [3]]);
+}
+
+#[test]
+fn only_the_site_that_all_name_writes_shared_state() {
+    let mut world = World::new(0);
+    let patch = |site| json!({"multiCluster": {"coordinator": site}, "databases": [{"name": "shop", "create": true}]});
+    let writers = |world: &World| world.sites.each_ref().map(|site| site.plan.databases.len());
+    world.edit_all(&patch("eu"));
+    world.sites[2].patch = patch("us");
+    world.run(60);
+    assert_eq!(writers(&world), [1, 0, 0]);
+    assert!(condition(&world.sites[1], SITES_IN_SYNC).contains("the spec of site ap names it too"));
+    world.edit_all(&patch("eu"));
+    world.run(60);
+    assert_eq!(writers(&world), [0, 1, 0]);
+}
+
+#[test]
+fn a_live_site_is_not_removed_by_any_edit() {
+    let mut world = World::new(0);
+    let us = json!({"name": "us", "peerDomain": "us.example", "cidrs": ["10.1.0.0/16"]});
+    world.sites[0].patch =
+        json!({"multiCluster": {"sites": [us, {"name": "eu", "state": "Removed"}]}});
+    world.run(60);
+    let found = condition(&world.sites[0], SITES_IN_SYNC);
+    assert!(found.starts_with("RemovalBlocked") && found.contains("site ap belongs"), "{found}");
+    assert!(world.records.values().all(|(record, _)| !record.removed));
+    assert!(world.sites[0].plan.sites.remote_cidrs.contains("10.0.0.0/8"));
+}
+
+#[test]
+fn a_rebuilt_site_neither_initializes_nor_restores() {
+    let mut observed = World::new(0).observe(0);
+    let empty = NodeResponse::Uninitialized { store_uuid: "new".to_owned() };
+    observed.responses.values_mut().for_each(|response| *response = empty.clone());
+    observed.sites.records = None;
+    let desired =
+        validate(&object("us", &json!({"restore": {"storage": {"url": "s3://b"}}}))).unwrap();
+    let plan =
+        plan(&desired, &CrdbClusterStatus::default(), &observed, "fresh", &Limits::default());
+    assert_eq!(
+        (plan.step, plan.restore.is_pending, plan.sites.is_closed),
+        (Step::None, false, true)
+    );
+    assert!(plan.waiting.unwrap().contains("has joined the other sites"));
+}
+
+#[test]
+fn a_spec_that_does_not_fit_the_nodes_changes_nothing() {
+    for (sites, message) in [
+        (json!({"clusterID": "other"}), "belong to cluster id, not other"),
+        (json!({"site": "eu"}), "belong to site us"),
+        (Value::Null, "belong to site us"),
+    ] {
+        let mut world = World::new(0);
+        world.sites[0].patch = json!({"multiCluster": sites});
+        world.run(30);
+        let found = condition(&world.sites[0], READY);
+        assert!(world.sites[0].plan.read_only && found.contains(message), "{found}");
+    }
+}
+
+#[test]
+fn every_violation_is_named() {
+    let site = |name, domain, cidr| json!({"name": name, "peerDomain": domain, "cidrs": [cidr]});
+    let sites = [
+        site("us", "us.example", "10.0.0.0/8"),
+        site("us", "us.example", "11.0.0.1/8"),
+        site("eu", "*.example", "10.2.0.0/16"),
+    ];
+    let sites = json!({"site": "x", "coordinator": "y", "clusterID": null, "sites": sites});
+    let found =
+        validate(&object("us", &json!({"tls": {"mode": "Disabled"}, "multiCluster": sites})));
+    expect_test::expect![[r#"
+        spec.multiCluster: needs TLS; choose another spec.tls.mode
+        spec.multiCluster.site: `x` is not listed in sites
+        spec.multiCluster.coordinator: `y` is not an active site
+        spec.multiCluster.clusterID: required with several sites; copy status.clusterID of the first
+        spec.multiCluster.sites[1].name: `us` must be a unique DNS label
+        spec.multiCluster.sites[1].cidrs: `11.0.0.1/8` is not a network like 10.1.0.0/16
+        spec.multiCluster.sites[1].peerDomain: site us has the same one
+        spec.multiCluster.sites[2].peerDomain: `*.example` is not a name like prod-peers.db.svc.eu.example
+        spec.multiCluster.sites[2].cidrs: 10.2.0.0/16 overlaps 10.0.0.0/8 of site us"#]].assert_eq(&found.unwrap_err().join("\n"));
+}
+
+#[test]
+fn the_records_of_format_1_keep_their_meaning_and_a_later_format_is_refused() {
+    let frozen = include_str!("../../../../../compat/sites/records-1.json");
+    let decode = |text: &str| {
+        let bodies: serde_json::Map<String, Value> = serde_json::from_str(text).unwrap();
+        Records::decode(bodies.into_iter().map(|(site, body)| {
+            (RawRecord { site, body: body.to_string(), ..RawRecord::default() }, Duration::ZERO)
+        }))
+    };
+    let (records, expected) = (decode(frozen).unwrap(), frozen.parse::<Value>().unwrap());
+    let (shared, site) = (&records.shared, &records.sites["eu"]);
+    for raw in [shared.replaced("", &shared.body), site.replaced("eu", &site.body)] {
+        assert_eq!(raw.body.parse::<Value>().unwrap(), expected[&raw.site]);
+    }
+    let later = decode(&frozen.replace("\"format\": 1", "\"format\": 2"));
+    assert!(later.unwrap_err().contains("upgrade this operator"));
+}

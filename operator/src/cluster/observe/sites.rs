@@ -1,0 +1,99 @@
+//! Observes the other sites of a database, through a local node.
+
+use std::collections::BTreeMap;
+
+use crdb_api::v1alpha1::{CrdbCluster, Liveness, Membership, MultiCluster, Power, SiteLink};
+use crdb_operator_core::observed::{Observed, Records};
+use crdb_operator_core::planner::probe_targets;
+use crdb_operator_core::validate::Desired;
+use tokio::time::Instant;
+
+use crate::cluster::context::Context;
+use crate::cluster::site_bundle;
+use crate::cluster::state::{CachedProbes, ClusterKey};
+
+/// Adds what the object itself says about sites.
+pub(super) fn read_spec(cluster: &CrdbCluster, observed: &mut Observed) {
+    let Some(spec) = &cluster.spec.multi_cluster else { return };
+    observed.sites.scope = observed.scope_of(&spec.site, cluster.status.as_ref());
+    let bundles = spec.active().map(|it| (it.name.clone(), site_bundle::parse(&it.ca_bundle)));
+    observed.sites.introductions = bundles.collect();
+}
+
+/// Adds the records, the results of probes, and the effect of a stop.
+pub(super) async fn read(
+    ctx: &Context,
+    key: &ClusterKey,
+    desired: &Desired,
+    observed: &mut Observed,
+) {
+    let Some(spec) = &desired.spec.multi_cluster else { return };
+    let (records, links, stop_check) = tokio::join!(
+        records(ctx, key, observed),
+        links(ctx, key, spec, observed),
+        stop_check(ctx, desired, observed),
+    );
+    let sites = &mut observed.sites;
+    (sites.links, sites.stop_check) = (links.unwrap_or_default(), stop_check);
+    match records.transpose() {
+        Ok(records) => sites.records = records,
+        Err(error) => sites.error = Some(error),
+    }
+}
+
+async fn records(
+    ctx: &Context,
+    key: &ClusterKey,
+    observed: &Observed,
+) -> Option<Result<Records, String>> {
+    // Without a quorum the call would only delay the repairs.
+    observed.view()?.nodes.iter().find(|node| node.liveness == Liveness::Live)?;
+    let gateway = ctx.admin.gateway(&key.namespace, observed)?;
+    Some(ctx.admin.site_records(&gateway).await.map(|mut records| {
+        for (site, record) in &records.sites {
+            match site_bundle::parse(&record.body.ca_bundle) {
+                Ok(bundle) => drop(records.bundles.insert(site.clone(), bundle)),
+                Err(why) => tracing::warn!(site, why, "ignoring the published CAs of a site"),
+            }
+        }
+        records
+    }))
+}
+
+async fn links(
+    ctx: &Context,
+    key: &ClusterKey,
+    spec: &MultiCluster,
+    observed: &Observed,
+) -> Option<BTreeMap<String, Vec<SiteLink>>> {
+    let (slot, targets) = probe_targets(spec, observed)?;
+    if let Some(cached) = ctx.clusters.with(key, |state| state.probes.clone())
+        && cached.targets == targets
+        && cached.at.elapsed() < ctx.limits.site_probe_interval
+    {
+        return Some(cached.links);
+    }
+    let node = ctx.admin.target(&key.namespace, slot, observed)?;
+    let results = ctx.admin.probe(&node, &targets).await;
+    let results = results.inspect_err(|error| tracing::debug!(%error, "cannot probe")).ok()?;
+    let mut links = BTreeMap::<_, Vec<_>>::new();
+    for (target, result) in targets.iter().zip(results) {
+        links.entry(target.site.clone()).or_default().push(result);
+    }
+    let cached = CachedProbes { at: Instant::now(), targets, links: links.clone() };
+    ctx.clusters.with(key, |state| state.probes = Some(cached));
+    Some(links)
+}
+
+async fn stop_check(
+    ctx: &Context,
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Result<(), String>> {
+    let view = observed.view().filter(|_| desired.spec.power == Power::Stopped)?;
+    let members = view.nodes.iter().filter(|it| it.membership != Membership::Decommissioned);
+    let nodes = members.map(|it| it.node_id).collect();
+    let gateway = ctx.admin.gateway(&desired.namespace, observed)?;
+    let result = ctx.admin.check_quorum_without(&gateway, nodes).await;
+    result.inspect_err(|error| tracing::debug!(%error, "cannot predict the stop")).ok()
+}
