@@ -91,7 +91,7 @@ pub(crate) async fn apply(
     Ok(())
 }
 
-fn check_ownership(
+pub(crate) fn check_ownership(
     cluster: &CrdbCluster,
     change_flags: &ChangeFlags,
     change: &Change,
@@ -131,7 +131,7 @@ pub(crate) async fn finish(
 }
 
 /// Returns the progress according to `check`, unless the operator has not accepted the spec.
-fn observed_progress(
+pub(crate) fn observed_progress(
     cluster: &CrdbCluster,
     generation: Option<i64>,
     check: impl Fn(&CrdbCluster, &CrdbClusterStatus) -> Progress,
@@ -228,7 +228,11 @@ pub(crate) mod tests {
                       fieldsV1: {'f:spec': {'f:pools': {}, 'f:image': {'f:digest': {}}}}}]";
         cluster.metadata.managed_fields = serde_yaml::from_str(fields).unwrap();
         let is_allowed = |line: &str, operation: Value| {
-            let Ok(Command::Stop(change_flags)) = parse(line) else { panic!("{line}") };
+            let Ok(Command::Stop(crate::contexts::SitesChangeFlags { change_flags, .. })) =
+                parse(line)
+            else {
+                panic!("{line}")
+            };
             let operations = vec![set("version", "v1.0.0"), operation];
             let change = Change { operations, ..Change::default() };
             check_ownership(&cluster, &change_flags, &change).is_ok()

@@ -5,10 +5,11 @@ use clap::{Parser, Subcommand};
 use crate::backup::{BackupArgs, RestoreArgs};
 use crate::bundle::BundleArgs;
 use crate::console::ConsoleArgs;
+use crate::contexts::SitesChangeFlags;
 use crate::create::CreateArgs;
 use crate::decommission::DecommissionArgs;
 use crate::events::EventsArgs;
-use crate::flags::{ChangeFlags, GlobalFlags, NodesToChange};
+use crate::flags::{ChangeFlags, GlobalFlags, NodesToChange, PrintFlags};
 use crate::logs::LogsArgs;
 use crate::nodes::NodesArgs;
 use crate::output::ListFlags;
@@ -42,8 +43,9 @@ pub(crate) enum Command {
     Create(CreateArgs),
     /// Check whether a namespace can run a cluster; the exit status is 1 if a check finds an error
     #[command(after_help = "Examples:\n  \
-        kubectl crdb doctor -n db")]
-    Doctor(ListFlags),
+        kubectl crdb doctor -n db\n  \
+        kubectl crdb doctor --contexts us,eu,ap   check the links and specs of the sites instead")]
+    Doctor(crate::doctor::DoctorArgs),
     /// Show the health of a cluster, problems first, and suggest next steps
     #[command(after_help = "Examples:\n  \
         kubectl crdb status                     the only cluster in the namespace\n  \
@@ -66,6 +68,7 @@ pub(crate) enum Command {
         Examples:\n  \
         kubectl crdb what-if node-2 node-3\n  \
         kubectl crdb what-if --zone us-east-1a\n  \
+        kubectl crdb what-if site=eu\n  \
         kubectl crdb what-if --region eu -o json")]
     WhatIf(WhatIfArgs),
     /// Open the web console in a browser, and forward it until Ctrl-C
@@ -81,6 +84,23 @@ pub(crate) enum Command {
     #[command(after_help = "Examples:\n  \
         kubectl crdb regions")]
     Regions(ListFlags),
+    /// List the sites of a database that spans several Kubernetes clusters
+    #[command(after_help = "Examples:\n  \
+        kubectl crdb sites -o wide")]
+    Sites(PrintFlags),
+    /// Add and remove sites, and choose the coordinator
+    #[command(
+        subcommand,
+        after_help = "Repeating a command continues it. --dry-run prints the manifests, and \
+        --timeout applies\nto each step.\n\n\
+        Examples:\n  \
+        kubectl crdb site add us --peer-domain prod-peers.db.svc.us.example --cidr 10.1.0.0/16\n  \
+        kubectl crdb site add eu --to-context eu --peer-domain prod-peers.db.svc.eu.example \
+        --cidr 10.2.0.0/16 --pool a=eu/eu-1a:3\n  \
+        kubectl crdb site coordinator eu --contexts us,eu,ap\n  \
+        kubectl crdb site remove ap --contexts us,eu --site-is-dead"
+    )]
+    Site(crate::site::SiteCommand),
     /// Show, change and verify zone configurations, which control data placement
     #[command(
         subcommand,
@@ -175,6 +195,7 @@ pub(crate) enum Command {
         out.\n\n\
         Examples:\n  \
         kubectl crdb upgrade v0.2.0\n  \
+        kubectl crdb upgrade v0.2.0 --contexts us,eu,ap\n  \
         kubectl crdb upgrade v0.2.0 --image registry.example.com/crdb-node\n  \
         kubectl crdb upgrade status --watch\n  \
         kubectl crdb upgrade rollback\n  \
@@ -192,12 +213,13 @@ pub(crate) enum Command {
     Resize(ResizeArgs),
     /// Stop all nodes, and keep their volumes
     #[command(after_help = "Examples:\n  \
-        kubectl crdb stop -c staging -y")]
-    Stop(ChangeFlags),
+        kubectl crdb stop -c staging -y\n  \
+        kubectl crdb stop --contexts us,eu,ap")]
+    Stop(SitesChangeFlags),
     /// Start a stopped cluster
     #[command(after_help = "Examples:\n  \
         kubectl crdb start -c staging --timeout 5m")]
-    Start(ChangeFlags),
+    Start(SitesChangeFlags),
     /// Back up a cluster now
     #[command(after_help = "Exit status: 0 success, 1 failure, 2 usage error, 3 refused, 4 timed \
         out.\n\n\
@@ -225,7 +247,8 @@ pub(crate) enum Command {
         asks. Then the\nnamed nodes are removed and replaced. Repeating the command continues an \
         interrupted\nrecovery. --timeout applies to each step.\n\n\
         Examples:\n  \
-        kubectl crdb recover node-2 node-3"
+        kubectl crdb recover node-2 node-3\n  \
+        kubectl crdb recover --contexts us --dead-sites eu,ap"
     )]
     Recover(crate::recover::RecoverArgs),
     /// Show or change the load balancer

@@ -22,6 +22,11 @@ pub(crate) async fn connect(global: &GlobalFlags) -> Result<(Client, String), Fa
     Ok((client, namespace))
 }
 
+/// Returns the namespace of the context in use, if there is such a context.
+pub(crate) async fn default_namespace(global: &GlobalFlags) -> Option<String> {
+    config(global).await.ok().map(|config| config.default_namespace)
+}
+
 async fn config(global: &GlobalFlags) -> Result<Config, String> {
     let read = global.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from);
     let file = match read {

@@ -11,6 +11,7 @@ use crate::output::warn;
 use crate::staleness;
 
 /// A `CrdbCluster` with the clients to reach it.
+#[derive(Clone)]
 pub(crate) struct ClusterHandle {
     pub(crate) client: Client,
     /// The API for the `CrdbCluster`s in the namespace.

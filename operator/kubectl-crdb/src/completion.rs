@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn commands_flags_and_values() {
-        assert_eq!(complete("s"), ["status", "scale", "stop", "start", "sql"]);
+        assert_eq!(complete("s"), ["status", "sites", "site", "scale", "stop", "start", "sql"]);
         assert_eq!(complete("upgrade r"), ["resume", "rollback"]);
         assert_eq!(complete("upgrade status x"), Vec::<String>::new());
         assert_eq!(complete("decommission --re"), ["--replace", "--reason"]);

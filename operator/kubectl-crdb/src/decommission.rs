@@ -14,7 +14,7 @@ use crate::cluster::{self, ClusterHandle};
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
 use crate::flags::{ChangeFlags, GlobalFlags, NodesToChange};
-use crate::nodes::{find_node, label};
+use crate::nodes::{find_node, id_of, label};
 use crate::output::{self, Output, print};
 use crate::preflight;
 use crate::progress::{self, Progress};
@@ -93,13 +93,6 @@ pub(crate) async fn run(
         }
     }
     report(&handle, &ids, change_flags)
-}
-
-pub(crate) fn id_of(row: &NodeRow) -> Result<u32, Failure> {
-    row.node_id.ok_or_else(|| {
-        Failure::refused(format!("{} has not joined the cluster", row.name))
-            .hint("use 'kubectl crdb scale' to remove a node that has not joined")
-    })
 }
 
 fn labels(cluster: &CrdbCluster, ids: &[u32]) -> String {

@@ -59,7 +59,11 @@ impl Failure {
         }
     }
 
-    #[cfg(test)]
+    /// Prefixes the message with the site or context in which the error occurred.
+    pub(crate) fn within(self, place: &str) -> Self {
+        Self { message: format!("{place}: {}", self.message), ..self }
+    }
+
     pub(crate) fn code(&self) -> u8 {
         self.code
     }

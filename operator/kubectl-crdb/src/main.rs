@@ -22,6 +22,7 @@ mod client;
 mod cluster;
 mod completion;
 mod console;
+mod contexts;
 mod create;
 mod credentials;
 mod decommission;
@@ -46,6 +47,8 @@ mod regions;
 mod resize;
 mod restart;
 mod scale;
+mod site;
+mod site_status;
 mod sql;
 mod staleness;
 mod status;
@@ -94,13 +97,15 @@ async fn run(arguments: Vec<String>) -> Result<ExitCode, Failure> {
     };
     match &cli.command {
         Command::Create(args) => Box::pin(create::run(&cli.global, args)).await,
-        Command::Doctor(listing) => Box::pin(doctor::run(&cli.global, listing)).await,
+        Command::Doctor(args) => Box::pin(doctor::run(&cli.global, args)).await,
         Command::Status(args) => Box::pin(status::run(&cli.global, args)).await,
         Command::Nodes(args) => Box::pin(nodes::run(&cli.global, args)).await,
         Command::Ranges(args) => Box::pin(ranges::run(&cli.global, args)).await,
         Command::WhatIf(args) => Box::pin(what_if::run(&cli.global, args)).await,
         Command::Console(args) => Box::pin(console::run(&cli.global, args)).await,
         Command::Regions(listing) => Box::pin(regions::run(&cli.global, listing)).await,
+        Command::Sites(printing) => Box::pin(site::list::run(&cli.global, printing)).await,
+        Command::Site(command) => Box::pin(site::run(&cli.global, command)).await,
         Command::Zones(command) => Box::pin(zones::run(&cli.global, command)).await,
         Command::Events(args) => Box::pin(events::run(&cli.global, args)).await,
         Command::Decommission(args) => Box::pin(decommission::run(&cli.global, args)).await,

@@ -13,7 +13,7 @@ use crate::flags::{GlobalFlags, PrintFlags};
 use crate::output::{self, Output};
 use crate::style::{self, Palette, Severity};
 use crate::watch::print_cluster;
-use crate::{cluster, progress};
+use crate::{cluster, progress, site_status};
 
 /// Flags of `nodes`.
 #[derive(Debug, Clone, Args)]
@@ -35,7 +35,13 @@ pub(crate) fn find_node<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a 
     let kinds = ["pod/", "statefulset/", "persistentvolumeclaim/"];
     let object = kinds.iter().find_map(|kind| text.strip_prefix(kind)).unwrap_or(text);
     let pod = SlotName::from_address(&cluster.name_any(), text).map(|slot| slot.pod());
-    let pod = pod.as_deref().unwrap_or(object);
+    let advertised = advertised_pod(cluster, text);
+    let remote = advertised.map(|(_, site)| site).filter(|it| *it != site_status::site_of(cluster));
+    if let Some(site) = remote.or_else(|| site_status::remote_site(cluster, id?)) {
+        return Err(Failure::refused(format!("{text} belongs to site {site}"))
+            .hint(format!("run this command with the context of site {site}")));
+    }
+    let pod = advertised.map(|(pod, _)| pod).or(pod.as_deref()).unwrap_or(object);
     // The slot's current node is listed before a former one, so it is found first.
     let found = rows()
         .find(|row| id.is_some() && row.node_id == id)
@@ -51,6 +57,28 @@ pub(crate) fn find_node<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a 
             true => failure.hint("the operator reports no nodes yet: 'kubectl crdb status'"),
             false => failure.hint(format!("the nodes are {}", known.join(", "))),
         }
+    })
+}
+
+/// Returns the pod and the site of an address of the form `POD.peerDomain`, with or without a port.
+fn advertised_pod<'a>(cluster: &'a CrdbCluster, address: &'a str) -> Option<(&'a str, &'a str)> {
+    let (pod, domain) = address.split(':').next()?.split_once('.')?;
+    let site = cluster.spec.multi_cluster.as_ref()?.active().find(|it| it.peer_domain == domain)?;
+    Some((pod, &site.name))
+}
+
+/// Returns the id of a local node by any of its names, or of another site's node by its id.
+pub(crate) fn find_any_id(cluster: &CrdbCluster, text: &str) -> Result<u32, Failure> {
+    match crdb_shell::names::node_id(text) {
+        Some(id) if site_status::remote_site(cluster, id).is_some() => Ok(id),
+        _ => id_of(find_node(cluster, text)?),
+    }
+}
+
+pub(crate) fn id_of(row: &NodeRow) -> Result<u32, Failure> {
+    row.node_id.ok_or_else(|| {
+        Failure::refused(format!("{} has not joined the cluster", row.name))
+            .hint("use 'kubectl crdb scale' to remove a node that has not joined")
     })
 }
 

@@ -4,24 +4,48 @@ use std::process::ExitCode;
 
 use crdb_api::v1alpha1::{Power, PowerState};
 use crdb_api::{CrdbCluster, CrdbClusterStatus, conditions};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 
 use crate::change::{self, Change};
-use crate::cluster;
+use crate::contexts::{self, SitesChangeFlags};
 use crate::failure::Failure;
-use crate::flags::{ChangeFlags, GlobalFlags};
+use crate::flags::GlobalFlags;
 use crate::progress::Progress;
+use crate::site_status;
 
 /// Runs `stop` or `start`.
 pub(crate) async fn run(
     global: &GlobalFlags,
-    change_flags: &ChangeFlags,
+    args: &SitesChangeFlags,
     power: Power,
 ) -> Result<ExitCode, Failure> {
-    let mut handle = cluster::find(global, None).await?;
-    change::apply(&mut handle, change_flags, |cluster| plan(cluster, power)).await?;
-    change::finish(&mut handle, change_flags, |cluster, status| progress(cluster, status, power))
-        .await
+    let (mut handles, flags) = (args.sites.find(global).await?, &args.change_flags);
+    // If all sites ask, a refusal lasts only until the operators have seen each other's requests.
+    let is_partial = !site_status::missing(&contexts::clusters(&handles)).is_empty();
+    let refusal = |cluster: &CrdbCluster| {
+        let refused =
+            stop_obstacle(cluster).filter(|it| is_partial && it.reason == "StopRefused")?;
+        Some(Failure::refused(&refused.message).hint("stop all sites together with --contexts"))
+    };
+    contexts::apply(&mut handles, flags, |cluster| plan(cluster, power)).await?;
+    let result = contexts::finish(&mut handles, flags, |cluster, status| {
+        refusal(cluster).map_or_else(|| progress(cluster, status, power), Progress::failed)
+    })
+    .await;
+    if result.is_err() {
+        // A refused request would otherwise stop its site unexpectedly later.
+        handles.retain(|it| refusal(&it.cluster).is_some());
+        contexts::send(&mut handles, flags, |cluster| plan(cluster, Power::Running)).await?;
+    }
+    result
+}
+
+/// Returns the condition that says why a site does not stop as declared.
+pub(crate) fn stop_obstacle(cluster: &CrdbCluster) -> Option<&Condition> {
+    let progressing = site_status::condition(cluster, conditions::PROGRESSING)?;
+    let is_held = matches!(progressing.reason.as_str(), "StopRefused" | "StopPending");
+    (is_held && cluster.spec.power == Power::Stopped).then_some(progressing)
 }
 
 fn plan(cluster: &CrdbCluster, power: Power) -> Result<Change, Failure> {
@@ -64,7 +88,9 @@ fn progress(cluster: &CrdbCluster, status: &CrdbClusterStatus, power: Power) -> 
         (Power::Stopped, Some(line), _) if is_stopped => Progress::done(line),
         (_, Some(line), _) => Progress::waiting(line),
         (Power::Running, None, Some(ready)) => Progress::of_ready(ready, ""),
-        _ => Progress::waiting("waiting for the operator"),
+        _ => Progress::waiting(
+            stop_obstacle(cluster).map_or("waiting for the operator", |it| &it.message),
+        ),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Judges the removal of nodes as a whole, before the prompt and before the spec is changed.
 
-use crdb_api::v1alpha1::{NodeRow, RemovalStatus, RemovalVerdict};
+use crdb_api::v1alpha1::{NodeRow, RemovalStatus, RemovalVerdict, SiteStatus};
 use crdb_proto::admin::{
     DecommissionPreflightRequest, DecommissionPreflightResponse, DecommissionVerdict,
 };
@@ -29,6 +29,18 @@ pub(crate) async fn judge(handle: &ClusterHandle, rows: &[&NodeRow]) -> Result<S
             }
         }
     }
+}
+
+/// Works like [`judge`] for all nodes of another site, but fails if the database does not answer.
+pub(crate) async fn judge_site(
+    handle: &ClusterHandle,
+    site: &SiteStatus,
+) -> Result<String, Failure> {
+    let request = DecommissionPreflightRequest { nodes: site.node_ids.clone(), strict: false };
+    let call = async |mut admin: tunnel::Admin| admin.decommission_preflight(request).await;
+    let response = tunnel::call_admin(handle, call).await?;
+    describe(&format!("site {}", site.name), removal_status(&response).as_ref())
+        .map_err(|it| it.hint("add nodes to other sites, or change the zone configurations"))
 }
 
 /// Returns the verdict, or `None` if it may change once some ranges are repaired.

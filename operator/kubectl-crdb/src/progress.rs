@@ -73,7 +73,7 @@ pub(crate) async fn watch(
     }
 }
 
-fn timed_out(limit: Duration) -> Failure {
+pub(crate) fn timed_out(limit: Duration) -> Failure {
     let seconds = i64::try_from(limit.as_secs()).unwrap_or(i64::MAX);
     Failure::timed_out(format!("timed out after {}; the operator continues", style::age(seconds)))
         .hint("follow the progress with 'kubectl crdb status --watch'")

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
 use crate::output::{ListFlags, print};
-use crate::{cluster, decommission, nodes, tunnel};
+use crate::{cluster, nodes, site_status, tunnel};
 
 /// Flags of `ranges`.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -69,7 +69,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &RangesArgs) -> Result<ExitC
         ..RangesRequest::default()
     };
     if let Some(name) = &args.node {
-        request.node = decommission::id_of(nodes::find_node(&handle.cluster, name)?)?;
+        request.node = nodes::find_any_id(&handle.cluster, name)?;
     }
     let answer = tunnel::call_admin(&handle, async |mut admin| admin.ranges(request).await).await?;
     print(&text(&handle.cluster, answer.ranges, args)?)
@@ -104,7 +104,8 @@ fn row(cluster: &CrdbCluster, report: RangeReport) -> Row {
     let zone = |node: &u32| {
         let mut rows = cluster.status.iter().flat_map(|status| &status.node_rows);
         let zone = rows.find(|row| row.node_id == Some(*node)).and_then(|row| row.zone.clone());
-        zone.unwrap_or_else(|| "-".to_owned())
+        let site = || site_status::remote_site(cluster, *node).map(|site| format!("site={site}"));
+        zone.or_else(site).unwrap_or_else(|| "-".to_owned())
     };
     let state = match report.answers {
         false => "Unavailable",

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::cluster;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
-use crate::output::{ListFlags, print};
+use crate::output::{ListFlags, note, print};
 
 #[derive(Serialize)]
 struct Row<'a> {
@@ -24,7 +24,14 @@ struct Row<'a> {
 
 /// Runs `regions`.
 pub(crate) async fn run(global: &GlobalFlags, listing: &ListFlags) -> Result<ExitCode, Failure> {
-    print(&text(&cluster::find(global, None).await?.cluster, listing)?)
+    let cluster = cluster::find(global, None).await?.cluster;
+    if let Some(sites) = &cluster.spec.multi_cluster {
+        note(&format!(
+            "only the nodes of site {} are counted; see 'kubectl crdb sites'",
+            sites.site
+        ));
+    }
+    print(&text(&cluster, listing)?)
 }
 
 fn text(cluster: &CrdbCluster, listing: &ListFlags) -> Result<String, Failure> {

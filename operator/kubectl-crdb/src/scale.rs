@@ -119,7 +119,10 @@ fn decommissioned_entries(cluster: &CrdbCluster, pool: &str) -> Vec<u32> {
 
 /// Returns the JSON patch operations that set the pool sizes and remove the entries of
 /// decommissioned nodes.
-fn resize_patch(cluster: &CrdbCluster, pools: &[(String, u32)]) -> Result<Vec<Value>, Failure> {
+pub(crate) fn resize_patch(
+    cluster: &CrdbCluster,
+    pools: &[(String, u32)],
+) -> Result<Vec<Value>, Failure> {
     let (mut operations, mut over) = (Vec::new(), Vec::new());
     for (name, nodes) in pools {
         declared_size(cluster, name)?;

@@ -18,7 +18,7 @@ use crate::output::{self, Output};
 use crate::staleness::now;
 use crate::style::{self, Palette, Severity};
 use crate::watch::print_cluster;
-use crate::{cluster, nodes, power, resize, upgrade};
+use crate::{cluster, nodes, power, resize, site_status, upgrade};
 
 /// The conditions that are healthy when False.
 const NEGATIVE: &[&str] = &["Degraded", "Progressing", "Decommissioning", "Stalled"];
@@ -94,6 +94,12 @@ fn summary(
         }
     }
     text.push_str("\nNext:\n");
+    let is_about_sites = |it: &&Condition| it.type_.starts_with("Sites");
+    if status.conditions.iter().filter(is_about_sites).any(|it| severity(it) == Severity::Bad) {
+        text.push_str(&format!(
+            "  - kubectl crdb doctor -n {namespace} -c {name} --contexts A,B   (check all sites)\n"
+        ));
+    }
     for step in next_steps(&name, &namespace, &cluster.spec, status) {
         text.push_str(&format!("  - {step}\n"));
     }
@@ -136,6 +142,11 @@ fn format_header(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Pal
     ];
     if let Some(external) = endpoints.external {
         rows.push(("External", external));
+    }
+    if let Some(sites) = &status.multi_cluster {
+        rows.push(("Site", site_status::site_of(cluster).to_owned()));
+        rows.push(("Coordinator", sites.coordinator.clone().unwrap_or_else(unknown)));
+        rows.push(("Lease", site_status::lease(status).unwrap_or_else(|| "free".to_owned())));
     }
     if let Some(operation) = &status.operation {
         rows.push(("Operation", format!("{} on {}", operation.type_.as_str(), operation.slot)));
@@ -196,7 +207,9 @@ fn severity(condition: &Condition) -> Severity {
         // Intended or transitional states are worth a note, but need no action.
         ("Progressing" | "Reconciling", "True", _)
         | ("StorageReady", "True", "VolumesRetained")
-        | ("Progressing", "False", "DrainRefused")
+        | ("Progressing", "False", "DrainRefused" | "StopRefused" | "StopPending")
+        | ("SitesConnected", "False", "Joining")
+        | ("SitesInSync", "False", "RemovingSite" | "CoordinatorPending")
         | ("Decommissioning", "False", "StaleIntent")
         | ("EvictionAllowed" | "CertificatesBound" | "SpecAllowed", "False", _)
         | (

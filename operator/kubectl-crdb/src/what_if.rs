@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
 use crate::output::{self, ListFlags, Output, print};
-use crate::{cluster, decommission, nodes, tunnel};
+use crate::{cluster, nodes, tunnel};
 
 const HEADER: [&str; 7] =
     ["DATABASE", "SCHEMA", "TABLE", "EFFECT", "RANGES", "UNAVAILABLE", "WITHOUT-SPARE"];
@@ -16,7 +16,7 @@ const HEADER: [&str; 7] =
 /// Flags of `what-if`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct WhatIfArgs {
-    /// Nodes that fail, by id, pod or slot
+    /// Nodes that fail, by id, pod or slot, or site=NAME for all nodes of a site
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
     /// A zone whose nodes all fail; may be repeated
@@ -32,15 +32,30 @@ pub(crate) struct WhatIfArgs {
 /// Runs `what-if`.
 pub(crate) async fn run(global: &GlobalFlags, args: &WhatIfArgs) -> Result<ExitCode, Failure> {
     let handle = cluster::find(global, None).await?;
-    let id = |name: &String| decommission::id_of(nodes::find_node(&handle.cluster, name)?);
+    let id = |name: &String| nodes::find_any_id(&handle.cluster, name);
+    let (sites, names): (Vec<_>, Vec<_>) =
+        args.nodes.iter().cloned().partition(|it| it.starts_with("site="));
     let zones = args.zone.iter().map(|zone| format!("zone={zone}"));
     let request = WhatIfRequest {
-        nodes: args.nodes.iter().map(id).collect::<Result<_, _>>()?,
-        localities: zones.chain(args.region.iter().map(|it| format!("region={it}"))).collect(),
+        nodes: names.iter().map(id).collect::<Result<_, _>>()?,
+        localities: zones
+            .chain(args.region.iter().map(|it| format!("region={it}")))
+            .chain(sites)
+            .collect(),
     };
     let answer =
         tunnel::call_admin(&handle, async |mut admin| admin.what_if(request).await).await?;
     print(&text(&answer, &args.listing)?)
+}
+
+/// Describes the effect that the failure of a site would have.
+pub(crate) async fn of_site(
+    handle: &cluster::ClusterHandle,
+    site: &str,
+) -> Result<String, Failure> {
+    let request = WhatIfRequest { nodes: Vec::new(), localities: vec![format!("site={site}")] };
+    let answer = tunnel::call_admin(handle, async |mut admin| admin.what_if(request).await).await?;
+    text(&answer, &ListFlags::default())
 }
 
 fn text(answer: &WhatIfResponse, listing: &ListFlags) -> Result<String, Failure> {

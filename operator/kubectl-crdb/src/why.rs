@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::flags::GlobalFlags;
 use crate::nodes::{faults, find_node, label};
 use crate::output::print;
-use crate::{cluster, power, resize, upgrade};
+use crate::{cluster, power, resize, site_status, upgrade};
 
 /// Runs `why`.
 pub(crate) async fn run(global: &GlobalFlags, node: Option<&str>) -> Result<ExitCode, Failure> {
@@ -65,7 +65,7 @@ fn explain_cluster(spec: &CrdbClusterSpec, status: &CrdbClusterStatus) -> String
     let problems = status.conditions.iter().filter(|condition| {
         let healthy = if negative.contains(&condition.type_.as_str()) { "False" } else { "True" };
         (condition.status != healthy && condition.reason != "Disabled")
-            || condition.reason == "DrainRefused"
+            || matches!(condition.reason.as_str(), "DrainRefused" | "StopRefused" | "StopPending")
     });
     let mut lines: String = problems
         .map(|it| format!("{} is {} ({}): {}\n", it.type_, it.status, it.reason, it.message))
@@ -73,6 +73,7 @@ fn explain_cluster(spec: &CrdbClusterSpec, status: &CrdbClusterStatus) -> String
     let sections = [
         ("Power", power::summary(status).map(ToOwned::to_owned).into_iter().collect()),
         ("Upgrade", upgrade::report::details(spec, status)),
+        ("Disruption lease", site_status::lease(status).into_iter().collect()),
         ("Volumes", resize::details(spec, status)),
     ];
     for (title, details) in sections.iter().filter(|(_, details)| !details.is_empty()) {

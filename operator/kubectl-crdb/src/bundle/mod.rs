@@ -32,10 +32,11 @@ use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
 use crate::cluster::{self, ClusterHandle};
+use crate::contexts::ContextFlags;
 use crate::failure::{Failure, api_message, causes};
 use crate::flags::{GlobalFlags, duration};
 use crate::version::OPERATOR;
-use crate::{events, logs, output, staleness, tunnel};
+use crate::{events, logs, output, site_status, staleness, tunnel};
 
 /// Flags of `debug-bundle`.
 #[derive(Debug, Clone, Args)]
@@ -54,11 +55,18 @@ pub(crate) struct BundleArgs {
     /// Maximum time for reading each part
     #[arg(long, value_parser = duration, default_value = "60s")]
     timeout: Duration,
+    #[command(flatten)]
+    sites: ContextFlags,
 }
 
 /// Runs `debug-bundle`.
 pub(crate) async fn run(global: &GlobalFlags, args: &BundleArgs) -> Result<ExitCode, Failure> {
-    let handle = cluster::find(global, None).await?;
+    let (handles, unread) = match args.sites.is_empty() {
+        true => (vec![cluster::find(global, None).await?], Vec::new()),
+        false => Box::pin(args.sites.find_each(global)).await,
+    };
+    unread.iter().for_each(|error| output::warn(&format!("not collected: {error}")));
+    let handle = handles.first().ok_or_else(|| Failure::new("no site can be read"))?;
     let time = staleness::now().strftime("%Y%m%dT%H%M%SZ").to_string();
     let default = || format!("crdb-debug-{}-{time}.zip", handle.cluster.name_any()).into();
     let path = args.file.clone().unwrap_or_else(default);
@@ -70,7 +78,12 @@ pub(crate) async fn run(global: &GlobalFlags, args: &BundleArgs) -> Result<ExitC
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let file = options.write(true).create_new(true).open(&path).map_err(failed)?;
-    let errors = Bundle::new(&handle, args, file).write(&time).await.map_err(|error| {
+    let bundle = Bundle::new(handle, args, file);
+    let written = match args.sites.is_empty() {
+        true => Box::pin(bundle.write(&time)).await,
+        false => Box::pin(bundle.write_sites(&handles, &unread, &time)).await,
+    };
+    let errors = written.map_err(|error| {
         // An archive without its directory is of no use. The first error is the one to report.
         drop(std::fs::remove_file(&path));
         failed(error)
@@ -84,6 +97,8 @@ struct Bundle<'a, W: Write + Seek> {
     handle: &'a ClusterHandle,
     args: &'a BundleArgs,
     zip: ZipWriter<W>,
+    /// The directory of the current site with its slash, or empty for a single cluster.
+    directory: String,
     /// The parts that are missing or incomplete, each with the reason.
     errors: Vec<String>,
     /// The kind and name of each archived object, by which its events are found.
@@ -96,6 +111,7 @@ impl<'a, W: Write + Seek> Bundle<'a, W> {
             handle,
             args,
             zip: ZipWriter::new(out),
+            directory: String::new(),
             errors: Vec::new(),
             objects: BTreeSet::new(),
         }
@@ -103,6 +119,36 @@ impl<'a, W: Write + Seek> Bundle<'a, W> {
 
     /// Writes the whole archive, and returns the entries of `errors.txt`.
     async fn write(mut self, time: &str) -> io::Result<Vec<String>> {
+        let errors = Box::pin(self.add_cluster(time)).await?;
+        self.zip.finish()?.flush()?;
+        Ok(errors)
+    }
+
+    /// Works like [`Self::write`], with a directory for each site.
+    async fn write_sites(
+        mut self,
+        handles: &'a [ClusterHandle],
+        unread: &[Failure],
+        time: &str,
+    ) -> io::Result<Vec<String>> {
+        self.add_text(
+            "errors.txt",
+            &unread.iter().map(|it| format!("{it}\n")).collect::<String>(),
+        )?;
+        let mut errors = Vec::new();
+        for (handle, number) in handles.iter().zip(1..) {
+            // The number separates objects that claim the same site.
+            let site = site_status::site_of(&handle.cluster).replace(['/', '\\'], "-");
+            (self.handle, self.directory) = (handle, format!("{number}-{site}/"));
+            let missing = Box::pin(self.add_cluster(time)).await?;
+            errors.extend(missing.iter().map(|error| format!("site {site}: {error}")));
+        }
+        self.zip.finish()?.flush()?;
+        Ok(errors)
+    }
+
+    /// Archives the current cluster, and returns the entries of its `errors.txt`.
+    async fn add_cluster(&mut self, time: &str) -> io::Result<Vec<String>> {
         let ClusterHandle { cluster, namespace, stale, .. } = self.handle;
         let (name, version) = (cluster.name_any(), env!("CARGO_PKG_VERSION"));
         let mut about = format!("cluster: {namespace}/{name}\ntime: {time}\nplugin: v{version}\n");
@@ -125,8 +171,7 @@ impl<'a, W: Write + Seek> Bundle<'a, W> {
         }
         let errors: String = self.errors.iter().map(|error| format!("{error}\n")).collect();
         self.add_text("errors.txt", &errors)?;
-        self.zip.finish()?.flush()?;
-        Ok(self.errors)
+        Ok(std::mem::take(&mut self.errors))
     }
 
     /// Archives the cluster's objects and their events, and returns its pods.
@@ -284,7 +329,7 @@ impl<'a, W: Write + Seek> Bundle<'a, W> {
     }
 
     fn add(&mut self, path: &str, redacted: &str) -> io::Result<()> {
-        self.zip.start_file(path, SimpleFileOptions::default())?;
+        self.zip.start_file(format!("{}{path}", self.directory), SimpleFileOptions::default())?;
         self.zip.write_all(redacted.as_bytes())
     }
 }

@@ -4,19 +4,35 @@
 
 mod checks;
 mod facts;
+mod sites;
 
 use std::process::ExitCode;
 
 use self::checks::{Finding, Level};
 use crate::client::connect;
+use crate::contexts::ContextFlags;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
 use crate::output::{ListFlags, Output, print};
 
+/// Flags of `doctor`.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct DoctorArgs {
+    #[command(flatten)]
+    sites: ContextFlags,
+    #[command(flatten)]
+    listing: ListFlags,
+}
+
 /// Runs `doctor`.
-pub(crate) async fn run(global: &GlobalFlags, listing: &ListFlags) -> Result<ExitCode, Failure> {
-    let (client, namespace) = connect(global).await?;
-    let findings = checks::all(&facts::read(&client, &namespace).await?);
+pub(crate) async fn run(global: &GlobalFlags, args: &DoctorArgs) -> Result<ExitCode, Failure> {
+    let listing = &args.listing;
+    let findings = if args.sites.is_empty() {
+        let (client, namespace) = connect(global).await?;
+        checks::all(&facts::read(&client, &namespace).await?)
+    } else {
+        Box::pin(sites::all(global, &args.sites)).await
+    };
     print(&match listing.output {
         Output::Table | Output::Wide => findings.iter().map(lines).collect(),
         _ => listing.render(&findings, &[], |finding| vec![finding.check.to_owned()])?,

@@ -12,9 +12,13 @@
 //! 2. No volume changes before the confirmed plan is in the [`Record`]. Until then, a failure
 //!    starts the cluster again. From then on, it leaves the cluster stopped.
 //! 3. The backup schedules are suspended before a volume changes.
+//! 4. Every site takes part or is named as dead. No site starts before all have applied the plan.
+//! 5. Each site has a record, from which its pods read the plan. Only the leader's holds the state,
+//!    and it is deleted last. The leader is the first site by name.
 
 mod backups;
 mod record;
+mod sites;
 mod step;
 
 use std::collections::BTreeSet;
@@ -28,45 +32,60 @@ use kube::ResourceExt as _;
 use self::record::{PLAN_FILE, Record};
 use self::step::{FILES_PATH, Step, Survivor};
 use crate::change::{self, Change};
-use crate::cluster::{self, ClusterHandle};
-use crate::decommission::id_of;
+use crate::cluster::ClusterHandle;
+use crate::contexts::{self, ContextFlags, at_site};
 use crate::failure::Failure;
 use crate::flags::{ChangeFlags, GlobalFlags};
-use crate::nodes::{find_node, label};
+use crate::nodes::label;
 use crate::output::note;
 use crate::progress::{self, Progress};
-use crate::{edit, output};
+use crate::{edit, output, power};
 
 /// The arguments of `recover`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RecoverArgs {
     /// All nodes that are lost for good
-    #[arg(value_name = "NODE", required = true)]
+    #[arg(value_name = "NODE", required_unless_present = "dead_sites")]
     nodes: Vec<String>,
     /// Make the ranges empty of which no surviving node has a replica
     #[arg(long)]
     discard_lost_data: bool,
+    /// Sites that are lost for good with all their nodes, separated by commas
+    #[arg(long, value_name = "SITES", value_delimiter = ',')]
+    dead_sites: Vec<String>,
+    #[command(flatten)]
+    sites: ContextFlags,
     #[command(flatten)]
     change_flags: ChangeFlags,
 }
 
 /// Runs `recover`.
 pub(crate) async fn run(global: &GlobalFlags, args: &RecoverArgs) -> Result<ExitCode, Failure> {
-    let mut handle = cluster::find(global, None).await?;
-    let flags = &args.change_flags;
-    let lost = args.nodes.iter().map(|name| id_of(find_node(&handle.cluster, name)?));
+    let (handles, flags) = (args.sites.find(global).await?, &args.change_flags);
+    let clusters = contexts::clusters(&handles);
+    let dead: BTreeSet<&str> = args.dead_sites.iter().map(String::as_str).collect();
+    sites::check_coverage(&clusters, &dead)?;
+    let lost = args.nodes.iter().map(|name| sites::node_id(&clusters, name));
     let lost: BTreeSet<u32> = lost.collect::<Result<_, _>>()?;
-    let survivors = survivors(&handle.cluster, &lost)?;
-    edit::check_ownership(&handle.cluster, flags, "power")?;
-    let mut record = Record::read(&handle, &lost).await?;
+    let mut recovery = Recovery { args, lost: &lost, sites: Vec::new() };
+    for handle in &handles {
+        let site = Box::pin(Participant::read(handle, flags, &lost, &dead)).await;
+        recovery.sites.push(site.map_err(|it| at_site(&handle.cluster, it))?);
+    }
+    recovery.planner()?;
     // A cluster that was started after an interruption may have its nodes back.
-    let is_stopped = handle.cluster.spec.power != Power::Running;
+    let is_stopped = clusters.iter().any(|it| it.spec.power != Power::Running);
+    let record = recovery.record()?;
     let continues = record.is_applied() || record.exists() && is_stopped;
     if !continues {
-        check_quorum_is_lost(&handle, &lost)?;
+        for handle in &handles {
+            check_quorum_is_lost(handle, &lost).map_err(|it| at_site(&handle.cluster, it))?;
+        }
+        sites::check_status(&clusters, &dead)?;
     }
-    let names: Vec<String> = survivors.iter().map(|it| format!("n{}", it.node_id)).collect();
-    let (cluster, names) = (handle.cluster.name_any(), names.join(", "));
+    let names: Vec<String> =
+        recovery.survivors().map(|(_, it)| format!("n{}", it.node_id)).collect();
+    let (cluster, names) = (recovery.planner()?.0.handle.cluster.name_any(), names.join(", "));
     if flags.dry_run {
         return output::print(&format!("would stop {cluster} and plan a recovery from {names}\n"));
     }
@@ -74,13 +93,12 @@ pub(crate) async fn run(global: &GlobalFlags, args: &RecoverArgs) -> Result<Exit
         note("continuing the recovery that was interrupted");
     } else {
         edit::confirm(&format!("Stop {cluster}, and plan a recovery from {names}?"), flags)?;
-        if !record.exists() {
-            record.create().await?;
-        }
     }
-    let mut recovery = Recovery { handle: &mut handle, args, lost: &lost, survivors, record };
+    for site in recovery.sites.iter_mut().filter(|it| !it.record.exists()) {
+        site.record.create().await?;
+    }
     if let Err(failure) = Box::pin(recovery.recover()).await {
-        if recovery.record.is_confirmed() {
+        if recovery.record()?.is_confirmed() {
             return Err(failure.hint("the cluster stays stopped; run the same command to continue"));
         }
         note("no volume was changed; starting the cluster again");
@@ -90,7 +108,13 @@ pub(crate) async fn run(global: &GlobalFlags, args: &RecoverArgs) -> Result<Exit
         return Err(failure);
     }
     Box::pin(recovery.end()).await?;
-    change::finish(&mut handle, flags, |_, status| replacement_progress(status, &lost)).await
+    for site in dead {
+        note(&format!(
+            "next, revoke site {site} with 'kubectl crdb site remove {site} --site-is-dead'"
+        ));
+    }
+    let mut handles: Vec<_> = recovery.sites.into_iter().map(|it| it.handle).collect();
+    contexts::finish(&mut handles, flags, |_, status| replacement_progress(status, &lost)).await
 }
 
 fn rows(cluster: &CrdbCluster) -> impl Iterator<Item = &NodeRow> {
@@ -113,12 +137,7 @@ fn survivors(cluster: &CrdbCluster, lost: &BTreeSet<u32>) -> Result<Vec<Survivor
         let is_member = row.membership != Some(Membership::Decommissioned);
         (has_slot && is_member).then(|| Survivor { node_id, slot: row.name.clone() })
     };
-    let found: Vec<Survivor> = rows(cluster).filter_map(survivor).collect();
-    if found.is_empty() {
-        return Err(Failure::refused("no node is left to recover from")
-            .hint("restore a backup into a new cluster"));
-    }
-    Ok(found)
+    Ok(rows(cluster).filter_map(survivor).collect())
 }
 
 /// Checks by the status of the running cluster that it needs a recovery from the loss of `lost`.
@@ -147,83 +166,163 @@ fn check_status(cluster: &CrdbCluster, lost: &BTreeSet<u32>) -> Result<(), Failu
     Ok(())
 }
 
-/// A recovery that has a record.
-struct Recovery<'a> {
-    handle: &'a mut ClusterHandle,
-    args: &'a RecoverArgs,
-    lost: &'a BTreeSet<u32>,
+/// A surviving site, or the whole cluster if it has no sites.
+struct Participant {
+    handle: ClusterHandle,
     survivors: Vec<Survivor>,
     record: Record,
 }
 
-impl Recovery<'_> {
-    /// Stops the cluster, and brings the volumes of all survivors to the end of the plan.
-    async fn recover(&mut self) -> Result<(), Failure> {
-        if self.record.is_applied() {
-            return Ok(());
-        }
-        self.set_power(Power::Stopped).await?;
-        progress::watch(self.handle, &self.args.change_flags, stop_progress).await?;
-        // The command has checked these nodes before it stopped them. A new, empty node may still
-        // have the address of one.
-        let ids: Vec<String> = self.lost.iter().map(u32::to_string).collect();
-        let assume_down = format!("--assume-down={}", ids.join(","));
-        let plan_path = format!("{FILES_PATH}/{PLAN_FILE}");
-        let files = [self.record.name().to_owned()];
-        let apply = |flag| ["apply-plan", plan_path.as_str(), assume_down.as_str(), flag];
-        if !self.record.is_confirmed() {
-            let plan = self.make_plan(&assume_down).await?;
-            self.record.set_plan(plan).await?;
-            for first in self.survivors.iter().take(1) {
-                note(self.step(first).run_on_store(&apply("--dry-run"), &files).await?.trim_end());
-            }
-            note("applying the plan also suspends the cluster's backup schedules");
-            edit::confirm("Apply this plan?", &self.args.change_flags)?;
-            self.record.confirm().await?;
-        }
-        Box::pin(backups::suspend(self.handle)).await;
-        for survivor in &self.survivors {
-            note(&format!("applying the plan to n{}", survivor.node_id));
-            self.step(survivor).run_on_store(&apply("--yes"), &files).await?;
-        }
-        self.record.mark_applied().await
+impl Participant {
+    async fn read(
+        handle: &ClusterHandle,
+        flags: &ChangeFlags,
+        lost: &BTreeSet<u32>,
+        dead: &BTreeSet<&str>,
+    ) -> Result<Self, Failure> {
+        let survivors = survivors(&handle.cluster, lost)?;
+        edit::check_ownership(&handle.cluster, flags, "power")?;
+        let record = Record::read(handle, &sites::arguments(lost, dead)).await?;
+        Ok(Self { handle: handle.clone(), survivors, record })
     }
 
-    async fn make_plan(&self, assume_down: &str) -> Result<String, Failure> {
-        let mut args = vec!["make-plan".to_owned(), "--quiet".to_owned(), assume_down.to_owned()];
-        args.extend(self.args.discard_lost_data.then(|| "--discard-lost-data".to_owned()));
-        let mut files = Vec::new();
-        for survivor in &self.survivors {
-            note(&format!("reading the store of n{}", survivor.node_id));
-            let info = self.step(survivor).run_on_store(&["collect-info"], &[]).await?;
-            let (config_map, file) = self.record.save_info(survivor.node_id, info).await?;
-            files.push(config_map);
-            args.push(format!("{FILES_PATH}/{file}"));
-        }
-        let first = self.survivors.first().ok_or_else(|| Failure::new("there is no survivor"))?;
-        self.step(first).run(args, &files).await
-    }
-
-    /// Removes the pods, starts the cluster, and then deletes the record.
-    async fn end(&mut self) -> Result<(), Failure> {
-        for survivor in &self.survivors {
-            self.step(survivor).remove_pod().await?;
-            self.record.delete_info(survivor.node_id).await?;
-        }
-        self.set_power(Power::Running).await?;
-        self.record.delete().await
-    }
-
-    fn step<'a>(&'a self, survivor: &'a Survivor) -> Step<'a> {
-        Step { handle: self.handle, survivor, timeout: self.args.change_flags.timeout }
-    }
-
-    async fn set_power(&mut self, power: Power) -> Result<(), Failure> {
+    async fn set_power(&mut self, flags: &ChangeFlags, power: Power) -> Result<(), Failure> {
         let plan = |cluster: &CrdbCluster| {
             let set = (cluster.spec.power != power).then(|| change::set("power", power));
             Ok(Change { operations: set.into_iter().collect(), ..Change::default() })
         };
-        change::apply(self.handle, &self.args.change_flags, plan).await
+        let applied = Box::pin(change::apply(&mut self.handle, flags, plan)).await;
+        applied.map_err(|it| at_site(&self.handle.cluster, it))
+    }
+}
+
+/// A recovery of one database.
+struct Recovery<'a> {
+    args: &'a RecoverArgs,
+    /// The lost nodes of the participants, without those of dead sites.
+    lost: &'a BTreeSet<u32>,
+    /// The participants, with the leader first.
+    sites: Vec<Participant>,
+}
+
+impl Recovery<'_> {
+    /// Returns the leader's record.
+    fn record(&mut self) -> Result<&mut Record, Failure> {
+        self.sites
+            .first_mut()
+            .map(|it| &mut it.record)
+            .ok_or_else(|| Failure::new("there is no site"))
+    }
+
+    fn survivors(&self) -> impl Iterator<Item = (&Participant, &Survivor)> {
+        self.sites.iter().flat_map(|site| site.survivors.iter().map(move |it| (site, it)))
+    }
+
+    /// Returns the survivor whose pod makes the plan.
+    fn planner(&self) -> Result<(&Participant, &Survivor), Failure> {
+        self.survivors().next().ok_or_else(|| {
+            Failure::refused("no node is left to recover from")
+                .hint("restore a backup into a new cluster")
+        })
+    }
+
+    /// Stops the cluster, and brings the volumes of all survivors to the end of the plan.
+    async fn recover(&mut self) -> Result<(), Failure> {
+        if self.record()?.is_applied() {
+            return Ok(());
+        }
+        let flags = &self.args.change_flags;
+        for site in &mut self.sites {
+            site.set_power(flags, Power::Stopped).await?;
+        }
+        for site in &mut self.sites {
+            Box::pin(progress::watch(&mut site.handle, flags, stop_progress)).await?;
+        }
+        let is_confirmed = self.record()?.is_confirmed();
+        if !is_confirmed {
+            let plan = Box::pin(self.make_plan()).await?;
+            self.record()?.set_plan(plan).await?;
+        }
+        let plan = self.record()?.plan()?;
+        for site in self.sites.iter_mut().skip(1) {
+            site.record.set_plan(plan.clone()).await?;
+        }
+        if !is_confirmed {
+            let (site, first) = self.planner()?;
+            note(self.apply_plan(site, first, "--dry-run").await?.trim_end());
+            // Another site may reach a lost node. It must refuse while that can still be undone.
+            for site in self.sites.iter().filter(|it| !it.survivors.is_empty()).skip(1) {
+                if let Some(first) = site.survivors.first() {
+                    self.apply_plan(site, first, "--dry-run").await?;
+                }
+            }
+            note("applying the plan also suspends the cluster's backup schedules");
+            edit::confirm("Apply this plan?", flags)?;
+            self.record()?.confirm().await?;
+        }
+        for site in &self.sites {
+            Box::pin(backups::suspend(&site.handle)).await;
+        }
+        for (site, survivor) in self.survivors() {
+            note(&format!("applying the plan to n{}", survivor.node_id));
+            self.apply_plan(site, survivor, "--yes").await?;
+        }
+        self.record()?.mark_applied().await
+    }
+
+    /// Returns the flag for the nodes that were checked before they were stopped. A new, empty node
+    /// may still have the address of one. The nodes of dead sites are left for the steps to probe.
+    fn assume_down(&self) -> Option<String> {
+        let ids: Vec<String> = self.lost.iter().map(u32::to_string).collect();
+        (!ids.is_empty()).then(|| format!("--assume-down={}", ids.join(",")))
+    }
+
+    async fn apply_plan(
+        &self,
+        site: &Participant,
+        survivor: &Survivor,
+        flag: &str,
+    ) -> Result<String, Failure> {
+        let (path, assume_down) = (format!("{FILES_PATH}/{PLAN_FILE}"), self.assume_down());
+        let args: Vec<&str> =
+            ["apply-plan", &path].into_iter().chain(assume_down.as_deref()).chain([flag]).collect();
+        let files = [site.record.name().to_owned()];
+        Box::pin(self.step(site, survivor).run_on_store(&args, &files)).await
+    }
+
+    async fn make_plan(&self) -> Result<String, Failure> {
+        let mut args = vec!["make-plan".to_owned(), "--quiet".to_owned()];
+        args.extend(self.assume_down());
+        args.extend(self.args.discard_lost_data.then(|| "--discard-lost-data".to_owned()));
+        let (planner, first) = self.planner()?;
+        let mut files = Vec::new();
+        for (site, survivor) in self.survivors() {
+            note(&format!("reading the store of n{}", survivor.node_id));
+            let info = self.step(site, survivor).run_on_store(&["collect-info"], &[]).await?;
+            let (config_map, file) = planner.record.save_info(survivor.node_id, info).await?;
+            files.push(config_map);
+            args.push(format!("{FILES_PATH}/{file}"));
+        }
+        self.step(planner, first).run(args, &files).await
+    }
+
+    /// Removes the pods, starts the cluster, and then deletes the records.
+    async fn end(&mut self) -> Result<(), Failure> {
+        for (site, survivor) in self.survivors() {
+            self.step(site, survivor).remove_pod().await?;
+            self.planner()?.0.record.delete_info(survivor.node_id).await?;
+        }
+        for site in &mut self.sites {
+            site.set_power(&self.args.change_flags, Power::Running).await?;
+        }
+        for site in self.sites.iter().rev() {
+            site.record.delete().await?;
+        }
+        Ok(())
+    }
+
+    fn step<'a>(&self, site: &'a Participant, survivor: &'a Survivor) -> Step<'a> {
+        Step { handle: &site.handle, survivor, timeout: self.args.change_flags.timeout }
     }
 }
 
@@ -233,7 +332,10 @@ fn stop_progress(cluster: &CrdbCluster) -> Progress {
     match (cluster.spec.power, power.map(|it| it.state)) {
         (Power::Running, _) => Progress::failed(Failure::new("the cluster was started meanwhile")),
         (_, Some(PowerState::Stopping | PowerState::Stopped)) => Progress::done("the nodes stop"),
-        _ => Progress::waiting("the nodes end their sessions, for up to a minute"),
+        _ => Progress::waiting(
+            power::stop_obstacle(cluster)
+                .map_or("the nodes end their sessions, for up to a minute", |it| &it.message),
+        ),
     }
 }
 

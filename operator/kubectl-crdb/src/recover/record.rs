@@ -1,6 +1,6 @@
 //! The ConfigMaps of a recovery: its record, and the file that each survivor contributes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crdb_api::keys;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -52,14 +52,10 @@ pub(super) struct Record {
 
 impl Record {
     /// Reads the record of an interrupted recovery from the loss of `lost`, or prepares a new one.
-    pub(super) async fn read(
-        handle: &ClusterHandle,
-        lost: &BTreeSet<u32>,
-    ) -> Result<Self, Failure> {
+    pub(super) async fn read(handle: &ClusterHandle, lost: &str) -> Result<Self, Failure> {
         let api = Api::<ConfigMap>::namespaced(handle.client.clone(), &handle.namespace);
         let name = format!("{}-recovery", handle.cluster.name_any());
-        let lost = lost.iter().map(|id| format!("n{id}")).collect::<Vec<_>>().join(" ");
-        let data = Some(BTreeMap::from([(LOST_KEY.to_owned(), lost.clone())]));
+        let data = Some(BTreeMap::from([(LOST_KEY.to_owned(), lost.to_owned())]));
         let new =
             ConfigMap { metadata: metadata(handle, name.clone()), data, ..Default::default() };
         let found = api.get_opt(&name).await;
@@ -92,6 +88,11 @@ impl Record {
     /// Whether all survivors have the plan, so that the cluster may be running again.
     pub(super) fn is_applied(&self) -> bool {
         self.get(APPLIED_KEY).is_some()
+    }
+
+    pub(super) fn plan(&self) -> Result<String, Failure> {
+        let plan = self.get(PLAN_FILE).map(ToOwned::to_owned);
+        plan.ok_or_else(|| Failure::new(format!("ConfigMap {} has no plan", self.name())))
     }
 
     fn get(&self, key: &str) -> Option<&str> {

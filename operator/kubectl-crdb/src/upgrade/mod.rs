@@ -6,7 +6,9 @@
 mod outcome;
 mod plan;
 pub(crate) mod report;
+mod sites;
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
@@ -15,11 +17,12 @@ use crdb_api::v1alpha1::Release;
 
 use self::outcome::Goal;
 use self::plan::Target;
-use crate::change::{self, Change};
+use crate::change::Change;
+use crate::contexts::{self, SitesChangeFlags};
 use crate::failure::Failure;
-use crate::flags::{ChangeFlags, GlobalFlags, PrintFlags};
+use crate::flags::{GlobalFlags, PrintFlags};
 use crate::watch::print_cluster;
-use crate::{cluster, staleness};
+use crate::{cluster, output, site_status, staleness};
 
 /// Flags of `upgrade`.
 #[derive(Debug, Clone, Args)]
@@ -34,7 +37,7 @@ pub(crate) struct UpgradeArgs {
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
-    change_flags: ChangeFlags,
+    flags: SitesChangeFlags,
 }
 
 /// The subcommands of `upgrade`.
@@ -43,13 +46,13 @@ enum UpgradeCommand {
     /// Show the phase of the upgrade, and the version of each node
     Status(PrintFlags),
     /// Hold an upgrade or a rolling restart before its next node
-    Pause(ChangeFlags),
+    Pause(SitesChangeFlags),
     /// Continue a paused upgrade, or retry one that was refused or rolled back
-    Resume(ChangeFlags),
+    Resume(SitesChangeFlags),
     /// Return all nodes to the old version; possible until the upgrade is finalized
-    Rollback(ChangeFlags),
+    Rollback(SitesChangeFlags),
     /// Enable the features of the new version; this ends the possibility of a rollback
-    Finalize(ChangeFlags),
+    Finalize(SitesChangeFlags),
 }
 
 /// Runs `upgrade`.
@@ -60,7 +63,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &UpgradeArgs) -> Result<Exit
     match &args.command {
         None => {
             let plan = |cluster: &CrdbCluster| plan::start(cluster, &args.target, &retry);
-            execute(global, &args.change_flags, plan, Goal::Upgraded).await
+            execute(global, &args.flags, plan, Goal::Upgraded).await
         }
         Some(UpgradeCommand::Status(printing)) => {
             let handle = cluster::find(global, None).await?;
@@ -87,7 +90,9 @@ pub(crate) async fn run(global: &GlobalFlags, args: &UpgradeArgs) -> Result<Exit
 /// must not roll back. Clap's own check would also reject `upgrade -n db status`.
 fn check_usage(args: &UpgradeArgs) -> Result<(), Failure> {
     if args.command.is_none()
-        || (args.target == Target::default() && args.change_flags.is_default())
+        || (args.target == Target::default()
+            && args.flags.change_flags.is_default()
+            && args.flags.sites.is_empty())
     {
         return Ok(());
     }
@@ -97,15 +102,23 @@ fn check_usage(args: &UpgradeArgs) -> Result<(), Failure> {
 
 async fn execute(
     global: &GlobalFlags,
-    change_flags: &ChangeFlags,
+    args: &SitesChangeFlags,
     plan: impl Fn(&CrdbCluster) -> Result<Change, Failure>,
     goal: Goal,
 ) -> Result<ExitCode, Failure> {
-    let mut handle = cluster::find(global, None).await?;
-    change::apply(&mut handle, change_flags, plan).await?;
-    let release = Release::of(&handle.cluster.spec);
-    change::finish(&mut handle, change_flags, |cluster, status| {
-        outcome::progress(&cluster.spec, status, &release, goal)
+    let (mut handles, flags) = (args.sites.find(global).await?, &args.change_flags);
+    let clusters = contexts::clusters(&handles);
+    let missing = Vec::from_iter(site_status::missing(&clusters)).join(", ");
+    if !missing.is_empty() && goal != Goal::Finalized {
+        output::warn(&format!("this does not change site {missing}; --contexts changes several"));
+    }
+    let joint = sites::JointPlan::new(&clusters, &plan, goal)?;
+    contexts::apply(&mut handles, flags, |cluster| joint.change(cluster, &plan)).await?;
+    let release = |it: &CrdbCluster| (site_status::site_of(it).to_owned(), Release::of(&it.spec));
+    let releases: BTreeMap<_, _> = contexts::clusters(&handles).into_iter().map(release).collect();
+    contexts::finish(&mut handles, flags, |cluster, status| {
+        let (site, declared) = release(cluster);
+        outcome::progress(&cluster.spec, status, releases.get(&site).unwrap_or(&declared), goal)
     })
     .await
 }

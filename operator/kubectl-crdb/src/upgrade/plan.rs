@@ -176,6 +176,12 @@ pub(super) fn resume(cluster: &CrdbCluster, request: &str) -> Change {
     change
 }
 
+/// Returns the error for a rollback that has nothing to undo.
+pub(super) fn no_upgrade() -> Failure {
+    Failure::refused("no upgrade is in progress")
+        .hint("an upgrade can be rolled back only until it is finalized")
+}
+
 /// Plans `upgrade rollback`.
 pub(super) fn rollback(cluster: &CrdbCluster) -> Result<Change, Failure> {
     let (upgrade, declared) = (upgrade_of(cluster), Release::of(&cluster.spec));
@@ -184,8 +190,7 @@ pub(super) fn rollback(cluster: &CrdbCluster) -> Result<Change, Failure> {
     // Without a record, the operator may not have seen the new release yet.
     let Some(old) = old_release(cluster).filter(|old| upgrade.is_some() || **old != declared)
     else {
-        return Err(Failure::refused("no upgrade is in progress")
-            .hint("an upgrade can be rolled back only until it is finalized"));
+        return Err(no_upgrade());
     };
     if let Some(upgrade) = upgrade.filter(|it| it.phase == UpgradePhase::Finalizing) {
         return Err(Failure::refused(format!(

@@ -14,10 +14,10 @@ use crdb_api::zones::ZoneTarget;
 
 use self::live::{diff, show};
 use self::selection::{Selection, target};
-use crate::cluster;
 use crate::failure::Failure;
 use crate::flags::{ChangeFlags, GlobalFlags};
 use crate::output::{note, print};
+use crate::{cluster, site_status};
 
 /// The subcommands of `zones`.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -50,6 +50,15 @@ pub(crate) enum ZonesCommand {
 /// Runs `zones`.
 pub(crate) async fn run(global: &GlobalFlags, command: &ZonesCommand) -> Result<ExitCode, Failure> {
     let mut handle = cluster::find(global, None).await?;
+    let has_other_sites = !site_status::missing(&[&handle.cluster]).is_empty();
+    if matches!(command, ZonesCommand::Set(_) | ZonesCommand::Unset { .. }) {
+        site_status::require_coordinator(&handle.cluster, "writes zone configurations")?;
+        if has_other_sites {
+            note("afterwards, copy spec.replication to the other sites");
+        }
+    } else if has_other_sites && matches!(command, ZonesCommand::Conformance { .. }) {
+        note("the labels of machines are checked only for this site's nodes");
+    }
     match command {
         ZonesCommand::Show(selection) => print(&show(&handle.cluster, selection)?),
         ZonesCommand::Set(args) => Box::pin(set::set(&mut handle, args)).await,

@@ -1,0 +1,103 @@
+//! `kubectl crdb site coordinator`: hands the coordinator's work to another site.
+
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+
+use crdb_api::{CrdbBackupSchedule, CrdbCluster, CrdbUser, conditions};
+use kube::ResourceExt as _;
+use kube::api::{Api, ListParams};
+
+use super::specs;
+use crate::change::Change;
+use crate::cluster::ClusterHandle;
+use crate::contexts::{self, SitesChangeFlags};
+use crate::edit;
+use crate::failure::Failure;
+use crate::flags::GlobalFlags;
+use crate::output::warn;
+use crate::progress::Progress;
+use crate::site_status::{self, site_of};
+
+/// Runs `site coordinator`.
+pub(super) async fn run(
+    global: &GlobalFlags,
+    name: &str,
+    args: &SitesChangeFlags,
+) -> Result<ExitCode, Failure> {
+    let (mut handles, flags) = (args.sites.find(global).await?, &args.change_flags);
+    let clusters = contexts::clusters(&handles);
+    // Only live sites have to agree, so that the work can be taken from one that is cut off.
+    specs::check_complete(&handles, |site| specs::is_down(&clusters, site))?;
+    check(&clusters, name)?;
+    Box::pin(check_duties(&handles, name)).await?;
+    let manifests = specs::preview(&handles, flags, |it| plan(it, name)).await?;
+    if flags.dry_run {
+        return specs::print_manifests(&manifests, flags.output);
+    }
+    edit::confirm(&format!("Make site {name} the coordinator?"), flags)?;
+    contexts::send(&mut handles, flags, |it| plan(it, name)).await?;
+    contexts::finish(&mut handles, flags, |it, _| progress(it, name)).await
+}
+
+/// Checks that a site can become the coordinator.
+pub(super) fn check(clusters: &[&CrdbCluster], name: &str) -> Result<(), Failure> {
+    let is_active = clusters.iter().any(|it| site_of(it) == name && specs::is_active(it));
+    if is_active && !specs::is_down(clusters, name) && !specs::is_removed(clusters, name) {
+        return Ok(());
+    }
+    Err(Failure::refused(format!("site {name} cannot be the coordinator"))
+        .hint("choose a site of --contexts that stays Active and has a live node"))
+}
+
+/// Checks that site `name` has the schedules and users of the coordinator, which gives them up.
+pub(super) async fn check_duties(handles: &[ClusterHandle], name: &str) -> Result<(), Failure> {
+    let Some(next) = handles.iter().find(|it| site_of(&it.cluster) == name) else { return Ok(()) };
+    let Some(current) = handles.iter().find(|it| it.cluster.is_coordinator()) else {
+        warn(&format!(
+            "only the CrdbBackupSchedules and CrdbUsers of site {name} will take effect"
+        ));
+        return Ok(());
+    };
+    let missing = Vec::from_iter(&duties(current).await? - &duties(next).await?);
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::refused(format!("site {name} lacks {}", missing.join(", ")))
+        .hint("apply them there first: only those of the coordinator take effect"))
+}
+
+/// Lists the schedules and users of a site.
+async fn duties(site: &ClusterHandle) -> Result<BTreeSet<String>, Failure> {
+    let (name, all) = (site.cluster.name_any(), ListParams::default());
+    let failed = |error| Failure::request("list the schedules and users", &error);
+    let schedules = Api::<CrdbBackupSchedule>::namespaced(site.client.clone(), &site.namespace);
+    let schedules = schedules
+        .list(&all)
+        .await
+        .map_err(failed)?
+        .into_iter()
+        .filter(|it| it.spec.cluster == name);
+    let users = Api::<CrdbUser>::namespaced(site.client.clone(), &site.namespace);
+    let users =
+        users.list(&all).await.map_err(failed)?.into_iter().filter(|it| it.spec.cluster == name);
+    let schedules = schedules.map(|it| format!("CrdbBackupSchedule {}", it.name_any()));
+    Ok(schedules.chain(users.map(|it| format!("CrdbUser {}", it.name_any()))).collect())
+}
+
+pub(super) fn plan(cluster: &CrdbCluster, name: &str) -> Result<Change, Failure> {
+    specs::plan(cluster, |spec| spec.coordinator = name.to_owned())
+}
+
+pub(super) fn progress(cluster: &CrdbCluster, name: &str) -> Progress {
+    if site_status::reported(cluster).is_some_and(|it| it.coordinator.as_deref() == Some(name)) {
+        return Progress::done(&format!("the coordinator is {name}"));
+    }
+    // An operator learns of the change only through its own nodes.
+    if cluster.status.iter().flat_map(|it| &it.nodes).any(|it| it.live == 0)
+        && site_of(cluster) != name
+    {
+        return Progress::done("the spec is changed; the site has no live node");
+    }
+    let sync = site_status::condition(cluster, conditions::SITES_IN_SYNC);
+    Progress::waiting(sync.map_or("waiting for the operator", |it| &it.message))
+}
