@@ -13,7 +13,12 @@ dist images: FIRST = 120
 
 ANNOUNCE = echo 'A first run takes about $(FIRST) minutes on two cores, and longer on slow ones or without conda. Later runs reuse its cache.' >&2
 
-build up demo test dist:
+# `make up SITES=3` spreads the database over three Kubernetes clusters.
+up:
+	@$(ANNOUNCE)
+	@cargo xtask up $(if $(SITES),--sites '$(SITES)')
+
+build demo test dist:
 	@$(ANNOUNCE)
 	@cargo xtask $@
 

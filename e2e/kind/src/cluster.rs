@@ -282,7 +282,7 @@ impl Cluster {
         [&artifacts.kubectl, &artifacts.helm].into_iter().filter_map(|tool| tool.parent()).collect()
     }
 
-    /// Loads images from docker into every worker. The control plane node runs none of our pods.
+    /// Loads images from docker into every worker, or into the only node.
     pub fn load_images(&self, images: &[String]) -> Result<()> {
         let Host { docker, facts, progress, .. } = &self.host;
         progress.step(&format!("load the images into {}", self.name), || {
@@ -291,7 +291,9 @@ impl Cluster {
             let save = docker.cmd().words("save --output").path(&archive).seconds(600);
             images.iter().fold(save, Cmd::arg).run()?;
             let nodes = plan::list_nodes(&self.name, facts).output()?;
-            let workers = nodes.lines().filter(|node| !node.ends_with("-control-plane"));
+            let is_alone = nodes.lines().count() == 1;
+            let workers =
+                nodes.lines().filter(|node| is_alone || !node.ends_with("-control-plane"));
             std::thread::scope(|scope| {
                 let import = |node| plan::import_archive(node, &archive, facts);
                 let spawn = |import: Cmd| scope.spawn(move || import.run_with_retries(progress));

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use crate::site::Site;
+
 /// The first kubeadm patch. There is one control plane node, so leader election only makes its
 /// controllers exit when a busy machine delays a lease renewal.
 const NO_LEADER_ELECTION: &str = r#"kubeadmConfigPatches:
@@ -11,6 +13,13 @@ const NO_LEADER_ELECTION: &str = r#"kubeadmConfigPatches:
     controllerManager: {extraArgs: {leader-elect: "false"}}
     scheduler: {extraArgs: {leader-elect: "false"}}
 "#;
+
+/// The kubeadm patch that keeps a site's CoreDNS from starting with the stock configuration, which
+/// forwards to this machine's name server.
+const STARTUP_TAINT: &str = "  - |
+    kind: KubeletConfiguration
+    registerWithTaints: [{key: e2e.crdb.dev/dns-pending, effect: NoSchedule}]
+";
 
 /// A port of the control plane node that is reachable on this machine's loopback interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,10 +39,12 @@ pub struct ClusterConfig {
     pub region: String,
     /// The values of the label `topology.kubernetes.io/zone`.
     pub zones: Vec<String>,
-    /// Workers in each zone.
+    /// Workers in each zone. Without any, the control plane node runs all pods, in the first zone.
     pub workers_per_zone: u8,
     /// Ports reachable from this machine.
     pub host_ports: Vec<HostPort>,
+    /// The site whose subnets and DNS domain replace kind's defaults.
+    pub site: Option<Site>,
 }
 
 impl ClusterConfig {
@@ -45,12 +56,18 @@ impl ClusterConfig {
             zones: ["a", "b", "c"].map(|zone| format!("r1-{zone}")).to_vec(),
             workers_per_zone: 2,
             host_ports: Vec::new(),
+            site: None,
         }
     }
 
     /// The number of nodes, the control plane included.
     pub fn nodes(&self) -> usize {
         1 + self.zones.len() * usize::from(self.workers_per_zone)
+    }
+
+    /// Returns the name that kind gives to the control plane node's container.
+    pub fn control_plane_name(&self) -> String {
+        format!("{}-control-plane", self.name)
     }
 
     /// Returns the names that kind gives to the workers' containers.
@@ -75,13 +92,24 @@ impl ClusterConfig {
                           ipFamily: ipv4\n  \
                           kubeProxyMode: iptables\n"
             .to_owned();
+        if let Some(site) = self.site {
+            let (pods, services) = (site.pod_subnet(), site.service_subnet());
+            append(&mut yaml, format_args!("  podSubnet: {pods}\n  serviceSubnet: {services}\n"));
+        }
         yaml.push_str(NO_LEADER_ELECTION);
+        if let Some(site) = self.site {
+            append(&mut yaml, format_args!("    networking: {{dnsDomain: {}}}\n", site.domain()));
+            yaml.push_str(STARTUP_TAINT);
+        }
         if !negative_oom_scores {
             for kind in ["KubeletConfiguration", "KubeProxyConfiguration"] {
                 append(&mut yaml, format_args!("  - |\n    kind: {kind}\n    oomScoreAdj: 0\n"));
             }
         }
         yaml.push_str("nodes:\n  - role: control-plane\n");
+        if let (0, Some(zone)) = (self.workers_per_zone, self.zones.first()) {
+            yaml.push_str(&self.labels(zone));
+        }
         if !self.host_ports.is_empty() {
             yaml.push_str("    extraPortMappings:\n");
         }
@@ -96,17 +124,17 @@ impl ClusterConfig {
             );
         }
         for zone in self.worker_zones() {
-            append(
-                &mut yaml,
-                format_args!(
-                    "  - role: worker\n    labels:\n      \
-                     topology.kubernetes.io/region: {}\n      \
-                     topology.kubernetes.io/zone: {zone}\n",
-                    self.region
-                ),
-            );
+            append(&mut yaml, format_args!("  - role: worker\n{}", self.labels(zone)));
         }
         yaml
+    }
+
+    fn labels(&self, zone: &str) -> String {
+        format!(
+            "    labels:\n      topology.kubernetes.io/region: {}\n      \
+             topology.kubernetes.io/zone: {zone}\n",
+            self.region
+        )
     }
 }
 

@@ -31,6 +31,8 @@ mod network;
 pub mod node_image;
 pub mod plan;
 pub mod progress;
+mod site;
+mod sites;
 pub mod tools;
 pub mod versions;
 
@@ -40,3 +42,5 @@ pub use config::{ClusterConfig, HostPort};
 pub use environment::{ControlPlane, TestEnvironment};
 pub use plan::{HostFacts, ImageSource};
 pub use progress::Progress;
+pub use site::Site;
+pub use sites::Sites;

@@ -6,10 +6,16 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use serde_json::json;
+
 use crate::artifact::Artifact;
 use crate::command::Cmd;
 use crate::config::ClusterConfig;
 use crate::node_image;
+use crate::site::Site;
+
+/// kind's default CIDR of Services.
+const DEFAULT_SERVICE_SUBNET: &str = "10.96.0.0/16";
 
 /// The source of the node image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,11 +137,24 @@ pub fn create(config: &ClusterConfig, facts: &HostFacts) -> Vec<Step> {
     // nodes.
     steps.push(Step::Run("create the cluster", kind.words("--wait 180s").seconds(1200)));
     // A pod's packet to a Service address that kube-proxy does not translate, such as a wrong
-    // port, would follow the default route and leave the machine. This is kind's range of them.
-    for worker in config.worker_names() {
+    // port, would follow the default route and leave the machine.
+    let services = config.site.map_or(DEFAULT_SERVICE_SUBNET.to_owned(), Site::service_subnet);
+    let only_node = (config.nodes() == 1).then(|| config.control_plane_name());
+    for worker in config.worker_names().chain(only_node) {
         let exec = Cmd::new("docker").envs(&facts.docker_env).arg("exec").arg(worker);
-        let drop = exec.words("iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP");
+        let drop = exec.words(&format!("iptables --wait -A FORWARD -d {services} -j DROP"));
         steps.push(Step::Run("keep traffic to Services in the cluster", drop));
+    }
+    if let Some(site) = config.site {
+        let kubectl = facts.kubectl_cmd(name).words("--namespace=kube-system patch --type=merge");
+        for (object, patch) in [
+            ("configmap/coredns", json!({"data": {"Corefile": site.corefile()}})),
+            ("deployment/coredns", json!({"spec": {"replicas": 1}})),
+            (&format!("node/{}", config.control_plane_name()), json!({"spec": {"taints": null}})),
+        ] {
+            let patch = kubectl.clone().args_of(&[object, "--patch"]).arg(patch);
+            steps.push(Step::Run("configure the name server", patch));
+        }
     }
     let wait =
         |what: &str| facts.kubectl_cmd(name).words(what).words("--timeout=180s").seconds(200);

@@ -19,7 +19,7 @@ pub(crate) const OLD: &str = "v0.0.1-old";
 /// The cluster version of that release.
 pub(crate) const OLD_CLUSTER_VERSION: &str = "0.1-10";
 /// The tag of the image whose nodes exit at once.
-const CRASHING: &str = "v9.0.0-crash";
+pub(crate) const CRASHING: &str = "v9.0.0-crash";
 
 /// A running cluster of three nodes in three zones.
 struct Database<'a> {

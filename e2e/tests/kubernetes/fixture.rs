@@ -101,7 +101,7 @@ fn connection() -> Result<&'static Connection> {
                 .enable_all()
                 .build()?;
             let kubeconfig = environment()?.kubeconfig;
-            let client = runtime.block_on(client(&kubeconfig))?;
+            let client = runtime.block_on(client(&kubeconfig, None))?;
             Ok(Connection { runtime, client })
         };
         make().map_err(|error| format!("{error:#}"))
@@ -109,9 +109,11 @@ fn connection() -> Result<&'static Connection> {
     created.as_ref().map_err(|text| anyhow::anyhow!("{text}"))
 }
 
-async fn client(kubeconfig: &Path) -> Result<Client> {
+/// Creates a client for a context, or for the current one.
+pub(crate) async fn client(kubeconfig: &Path, context: Option<String>) -> Result<Client> {
     let config = Kubeconfig::read_from(kubeconfig)?;
-    let config = Config::from_custom_kubeconfig(config, &KubeConfigOptions::default()).await?;
+    let options = KubeConfigOptions { context, ..KubeConfigOptions::default() };
+    let config = Config::from_custom_kubeconfig(config, &options).await?;
     Ok(Client::try_from(config)?)
 }
 
@@ -319,12 +321,13 @@ pub(crate) fn with_diagnostics(namespace: &str, test: impl FnOnce() -> Result<()
     let result = test();
     if let Err(error) = &result {
         // The cause comes first, because the diagnostics are long and logs get truncated.
-        eprintln!("{error:#}\n{}", diagnostics(namespace));
+        eprintln!("{error:#}\n{}", diagnostics(namespace, kubectl));
     }
     result
 }
 
-fn diagnostics(namespace: &str) -> String {
+/// Returns the objects, events and logs of a namespace and of the operator.
+pub(crate) fn diagnostics(namespace: &str, kubectl: impl Fn(&str) -> Result<Cmd>) -> String {
     let mut text = format!("--- namespace {namespace}, when the test failed");
     let queries = [
         "describe crdbclusters,crdbusers,crdbbackupschedules,crdbbackups,crdbrestores",

@@ -156,6 +156,11 @@ fn definitions_first() -> Result<()> {
 
 /// Installs a chart, with `--wait` or without.
 pub(crate) fn install(chart: &str, wait: bool) -> Result<()> {
+    install_command(chart, wait)?.run()
+}
+
+/// Returns the helm command that installs or upgrades a chart.
+pub(crate) fn install_command(chart: &str, wait: bool) -> Result<Cmd> {
     let environment = environment()?;
     let charts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../charts");
     let archive = format!("{chart}-{}.tgz", env!("CARGO_PKG_VERSION"));
@@ -178,7 +183,7 @@ pub(crate) fn install(chart: &str, wait: bool) -> Result<()> {
     if wait {
         helm = helm.arg("--wait");
     }
-    helm.run()
+    Ok(helm)
 }
 
 /// Uninstalls both charts.

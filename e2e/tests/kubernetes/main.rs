@@ -31,6 +31,7 @@ mod install;
 mod installation;
 mod lifecycle;
 mod loss;
+mod multi_cluster;
 mod network;
 mod placement;
 mod recovery;

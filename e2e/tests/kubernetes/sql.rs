@@ -79,8 +79,21 @@ impl Address {
 
     /// Connects with the present certificate of root, and verifies the name of the SQL Service.
     pub(crate) async fn connect_tls(&self, namespace: &str, cluster: &str) -> Result<Session> {
-        let secrets: Api<Secret> = Api::namespaced(api_client()?, namespace);
-        let data = secrets.get(&names::root_secret(cluster)).await?.data.unwrap_or_default();
+        self.connect_tls_in(api_client()?, namespace, cluster).await
+    }
+
+    async fn connect_tls_in(
+        &self,
+        kubernetes: kube::Client,
+        namespace: &str,
+        cluster: &str,
+    ) -> Result<Session> {
+        let secrets: Api<Secret> = Api::namespaced(kubernetes, namespace);
+        let secret = names::root_secret(cluster);
+        let data = tokio::time::timeout(RESPONSE_TIMEOUT, secrets.get(&secret))
+            .await??
+            .data
+            .unwrap_or_default();
         let entry = |key: &str| -> Result<String> {
             Ok(String::from_utf8(data.get(key).context("an entry is missing")?.0.clone())?)
         };
@@ -105,11 +118,45 @@ impl Address {
     /// Retries idempotent statements until they succeed, and returns the first column of their
     /// rows.
     pub(crate) fn retry(&self, sql: &str) -> Result<Vec<String>> {
-        eventually(&format!("`{sql}` on {self:?}"), || self.once(sql))
+        Endpoint::Plain(self.clone()).retry(sql)
     }
 
     /// Runs statements once.
     pub(crate) fn once(&self, sql: &str) -> Result<Vec<String>> {
+        Endpoint::Plain(self.clone()).once(sql)
+    }
+}
+
+/// An address, and the way in which root logs in there.
+#[derive(Clone)]
+pub(crate) enum Endpoint {
+    Plain(Address),
+    /// With the certificate of a cluster in any Kubernetes cluster.
+    Tls {
+        address: Address,
+        kubernetes: kube::Client,
+        namespace: &'static str,
+        cluster: &'static str,
+    },
+}
+
+impl Endpoint {
+    async fn connect(&self) -> Result<Session> {
+        match self {
+            Endpoint::Plain(address) => address.connect().await,
+            Endpoint::Tls { address, kubernetes, namespace, cluster } => {
+                Box::pin(address.connect_tls_in(kubernetes.clone(), namespace, cluster)).await
+            }
+        }
+    }
+
+    /// Like [`Address::retry`].
+    pub(crate) fn retry(&self, sql: &str) -> Result<Vec<String>> {
+        let (Endpoint::Plain(address) | Endpoint::Tls { address, .. }) = self;
+        eventually(&format!("`{sql}` on {address:?}"), || self.once(sql))
+    }
+
+    fn once(&self, sql: &str) -> Result<Vec<String>> {
         runtime()?.block_on(async {
             let session = self.connect().await?;
             let answer = within(session.client.simple_query(sql)).await?;
@@ -134,8 +181,7 @@ pub(crate) struct Writer {
     stop: StopGuard,
     count: Arc<AtomicU64>,
     task: JoinHandle<WriteOutcomes>,
-    address: Address,
-    table: &'static str,
+    endpoint: Endpoint,
 }
 
 /// A guard that stops the writer on drop, even if the test fails.
@@ -149,28 +195,57 @@ impl Drop for StopGuard {
 
 /// The outcomes of a writer's inserts.
 #[derive(Debug, Default)]
-struct WriteOutcomes {
-    acknowledged: BTreeSet<i64>,
+pub(crate) struct WriteOutcomes {
+    table: String,
+    pub(crate) acknowledged: BTreeSet<i64>,
     /// Rows whose insert had an ambiguous result.
     unknown: BTreeSet<i64>,
     /// The longest time between two acknowledged rows.
-    gap: Duration,
-    last_error: Option<String>,
+    pub(crate) gap: Duration,
+    pub(crate) last_error: Option<String>,
     /// Statements that did not succeed, by SQLSTATE.
-    failures: BTreeMap<String, u64>,
+    pub(crate) failures: BTreeMap<String, u64>,
+    pub(crate) failed_connections: u64,
+}
+
+impl WriteOutcomes {
+    /// Returns the acknowledged rows that the table lacks. A duplicate or invented row is an error.
+    pub(crate) fn lost_rows(&self, endpoint: &Endpoint) -> Result<Vec<i64>> {
+        let rows = endpoint.retry(&format!("SELECT id FROM {}", self.table))?;
+        let mut seen = BTreeSet::new();
+        for row in rows {
+            let id: i64 = row.parse().with_context(|| format!("a row is {row:?}"))?;
+            ensure!(seen.insert(id), "row {id} is there twice");
+        }
+        let known = |id: &&i64| !self.acknowledged.contains(id) && !self.unknown.contains(id);
+        let invented: Vec<_> = seen.iter().filter(known).take(10).collect();
+        ensure!(invented.is_empty(), "no client wrote {invented:?}");
+        Ok(self.acknowledged.difference(&seen).copied().collect())
+    }
 }
 
 impl Writer {
     /// Creates the table and starts writing. The table has no primary key, so duplicates are
     /// visible.
     pub(crate) fn start(address: &Address, table: &'static str) -> Result<Writer> {
-        address.retry(&format!("DROP TABLE IF EXISTS {table}"))?;
-        address.retry(&format!("CREATE TABLE {table} (id INT)"))?;
+        Writer::start_at(Endpoint::Plain(address.clone()), table, INSERT_INTERVAL)
+    }
+
+    /// Like [`Writer::start`], with a pause of `interval` between inserts.
+    pub(crate) fn start_at(endpoint: Endpoint, table: &str, interval: Duration) -> Result<Writer> {
+        endpoint.retry(&format!("DROP TABLE IF EXISTS {table}"))?;
+        endpoint.retry(&format!("CREATE TABLE {table} (id INT)"))?;
         let stop = Arc::new(AtomicBool::new(false));
         let count = Arc::new(AtomicU64::new(0));
-        let work = write(address.clone(), table, Arc::clone(&stop), Arc::clone(&count));
+        let work = write(
+            endpoint.clone(),
+            table.to_owned(),
+            interval,
+            Arc::clone(&stop),
+            Arc::clone(&count),
+        );
         let task = runtime()?.spawn(work);
-        Ok(Writer { stop: StopGuard(stop), count, task, address: address.clone(), table })
+        Ok(Writer { stop: StopGuard(stop), count, task, endpoint })
     }
 
     /// Waits until `rows` more rows have been acknowledged.
@@ -184,28 +259,30 @@ impl Writer {
         })
     }
 
+    /// Stops writing.
+    pub(crate) fn stop(self) -> Result<WriteOutcomes> {
+        drop(self.stop);
+        runtime()?.block_on(self.task).context("the writer")
+    }
+
     /// Stops writing and compares the table with the acknowledged rows. Returns the longest gap
     /// between two acknowledgements.
     pub(crate) fn stop_and_check(self) -> Result<Duration> {
-        drop(self.stop);
-        let written = runtime()?.block_on(self.task).context("the writer")?;
-        let rows = self.address.retry(&format!("SELECT id FROM {}", self.table))?;
-        let mut seen = BTreeSet::new();
-        for row in rows {
-            let id: i64 = row.parse().with_context(|| format!("a row is {row:?}"))?;
-            ensure!(seen.insert(id), "row {id} is there twice");
-        }
-        let missing: Vec<_> = written.acknowledged.difference(&seen).take(10).collect();
+        let endpoint = self.endpoint.clone();
+        let written = self.stop()?;
+        let mut missing = written.lost_rows(&endpoint)?;
+        missing.truncate(10);
         ensure!(
             missing.is_empty(),
             "acknowledged and missing: {missing:?} of {} rows, last error {:?}",
             written.acknowledged.len(),
             written.last_error
         );
-        let known = |id: &&i64| !written.acknowledged.contains(id) && !written.unknown.contains(id);
-        let invented: Vec<_> = seen.iter().filter(known).take(10).collect();
-        ensure!(invented.is_empty(), "no client wrote {invented:?}");
-        note(&format!("{} rows; failed statements: {:?}", seen.len(), written.failures));
+        note(&format!(
+            "{} rows; failed statements: {:?}",
+            written.acknowledged.len(),
+            written.failures
+        ));
         Ok(written.gap)
     }
 }
@@ -219,20 +296,22 @@ pub(crate) fn kind(error: &anyhow::Error) -> &str {
 }
 
 async fn write(
-    address: Address,
-    table: &'static str,
+    endpoint: Endpoint,
+    table: String,
+    interval: Duration,
     stop: Arc<AtomicBool>,
     count: Arc<AtomicU64>,
 ) -> WriteOutcomes {
-    let mut written = WriteOutcomes::default();
+    let mut written = WriteOutcomes { table: table.clone(), ..WriteOutcomes::default() };
     let mut id = 0;
     let mut last = tokio::time::Instant::now();
     while !stop.load(Ordering::Acquire) {
-        let mut session = match address.connect().await {
+        let mut session = match endpoint.connect().await {
             Ok(session) => session,
             Err(error) => {
+                written.failed_connections += 1;
                 written.last_error = Some(format!("{error:#}"));
-                tokio::time::sleep(INSERT_INTERVAL).await;
+                tokio::time::sleep(interval).await;
                 continue;
             }
         };
@@ -254,7 +333,7 @@ async fn write(
                     break;
                 }
             }
-            tokio::time::sleep(INSERT_INTERVAL).await;
+            tokio::time::sleep(interval).await;
         }
     }
     written

@@ -111,7 +111,7 @@ fn wait_for_reason(namespace: &str, reason: &str) -> Result<CrdbClusterStatus> {
     settled(namespace, "prod")
 }
 
-fn fingerprint(status: &CrdbClusterStatus, role: CertificateRole) -> Option<&str> {
+pub(crate) fn fingerprint(status: &CrdbClusterStatus, role: CertificateRole) -> Option<&str> {
     let mut all = status.tls.iter().flat_map(|tls| &tls.certificates);
     all.find(|it| it.role == role).map(|it| it.fingerprint.as_str())
 }

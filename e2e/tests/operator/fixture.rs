@@ -50,6 +50,10 @@ const LIMITS: &[(&str, Duration)] = &[
     ("step_backoff_max", Duration::from_millis(500)),
     ("min_ready", MIN_READY),
     ("kubelet_timeout", Duration::from_secs(2)),
+    ("site_poll_interval", Duration::from_secs(1)),
+    ("site_probe_interval", Duration::from_secs(1)),
+    ("site_heartbeat", Duration::from_secs(3)),
+    ("lease_turn", Duration::from_secs(3)),
     ("leader_lease", Duration::from_secs(120)),
     ("leader_renew_deadline", Duration::from_secs(90)),
 ];
@@ -92,18 +96,26 @@ pub(crate) struct Fixture {
 impl Fixture {
     /// Creates the namespace and starts its kubelet. [`Fixture::run`] starts the operator.
     pub(crate) async fn new(name: &str) -> Result<Fixture> {
-        let plane = control_plane::running().await?;
-        let client = plane.admin().await?;
         let block = BLOCKS.fetch_add(1, Ordering::Relaxed);
         // Pick a port that is free in this test's block of loopback addresses.
         let probe = TcpListener::bind((Ipv4Addr::new(127, block, 0, 1), 0))?;
         let node_port = probe.local_addr()?.port();
         drop(probe);
+        Fixture::with_database(name, Database::new((block, 0), node_port), node_port).await
+    }
+
+    /// Creates the fixture of another site of the same database.
+    pub(crate) async fn other_site(&self, name: &str) -> Result<Fixture> {
+        Fixture::with_database(name, self.database.at_site(name), self.node_port).await
+    }
+
+    async fn with_database(name: &str, database: Database, node_port: u16) -> Result<Fixture> {
+        let plane = control_plane::running().await?;
+        let client = plane.admin().await?;
         let namespace = name.to_owned();
         let object: Namespace = serde_json::from_value(json!({"metadata": {"name": name}}))?;
         Api::<Namespace>::all(client.clone()).create(&PostParams::default(), &object).await?;
         grant_lease_access(&client, &namespace).await?;
-        let database = Database::new((block, 0), node_port);
         let mut tasks = JoinSet::new();
         let selector = "crdb.dev/cluster!=daily-drill";
         tasks.spawn(kubelet::run(client.clone(), namespace.clone(), database.clone(), selector));

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use crdb_api::names::RPC_PORT;
 use futures::StreamExt as _;
 use futures::stream::select;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -118,7 +117,11 @@ async fn sync(client: &Client, namespace: &str, database: &Database, selector: &
             pods.delete(&name, &DeleteParams::default().grace_period(0)).await?;
             continue;
         }
-        if !database.mounts.sync(&Api::namespaced(client.clone(), namespace), &pod).await? {
+        if !database
+            .mounts
+            .sync(&Api::namespaced(client.clone(), namespace), &pod, database.key(&name))
+            .await?
+        {
             continue;
         }
         let status = match image(&pod).contains(BAD_IMAGE) {
@@ -127,7 +130,7 @@ async fn sync(client: &Client, namespace: &str, database: &Database, selector: &
                 database.stop(&name);
                 disk_full_failure()
             }
-            false => start(claim, &pod, namespace, database)?,
+            false => start(claim, &pod, database)?,
         };
         if !has_status(&pod, &status) {
             let params = PatchParams::default();
@@ -155,18 +158,14 @@ fn image(pod: &Pod) -> String {
 }
 
 /// Starts the pod's process, and returns the status that a kubelet would write.
-fn start(
-    claim: Option<&PersistentVolumeClaim>,
-    pod: &Pod,
-    namespace: &str,
-    database: &Database,
-) -> Result<Value> {
+fn start(claim: Option<&PersistentVolumeClaim>, pod: &Pod, database: &Database) -> Result<Value> {
     let name = pod.name_any();
     let uid = pod.uid().unwrap_or_default();
-    let subdomain = pod.spec.as_ref().and_then(|spec| spec.subdomain.clone()).unwrap_or_default();
-    let address = format!("{name}.{subdomain}.{namespace}.svc:{RPC_PORT}");
+    let arguments = pod.spec.iter().flat_map(|spec| spec.containers[0].args.iter().flatten());
+    let flag =
+        |name: &str| arguments.clone().find_map(|it| it.strip_prefix(name)).unwrap_or_default();
     let store = claim.and_then(|claim| claim.uid()).unwrap_or_else(|| uid.clone());
-    let ip = database.start(&name, &uid, &store, &address)?;
+    let ip = database.start(&name, &uid, &store, (flag("--advertise-addr="), flag("--site=")))?;
     let ready = if database.join(&name) { "True" } else { "False" };
     let condition = |type_: &str| json!({"type": type_, "status": ready, "lastTransitionTime": Timestamp::now()});
     Ok(json!({

@@ -38,6 +38,8 @@ mod points;
 mod process;
 mod reapply;
 mod recovery;
+mod site_records;
+mod sites;
 mod tls;
 mod users;
 mod volumes;

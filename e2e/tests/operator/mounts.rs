@@ -58,8 +58,13 @@ impl Mounts {
     }
 
     /// Loads a pod's Secret if that is due. Returns whether the pod can run.
-    pub(crate) async fn sync(&self, secrets: &Api<Secret>, pod: &Pod) -> Result<bool> {
-        let (name, spec) = (pod.name_any(), pod.spec.clone().unwrap_or_default());
+    pub(crate) async fn sync(
+        &self,
+        secrets: &Api<Secret>,
+        pod: &Pod,
+        name: String,
+    ) -> Result<bool> {
+        let spec = pod.spec.clone().unwrap_or_default();
         let volume = spec.volumes.iter().flatten().find_map(|volume| volume.secret.clone());
         let Some(secret) = volume.and_then(|volume| volume.secret_name) else { return Ok(true) };
         let loaded_for = (pod.uid(), pod.annotations().get(keys::ANNOTATION_CERTIFICATES).cloned());

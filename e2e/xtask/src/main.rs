@@ -22,12 +22,13 @@ mod released;
 mod soak;
 mod test;
 mod up;
+mod up_sites;
 mod workspace;
 
 use std::process::ExitCode;
 
 use anyhow::Result;
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum};
 use crdb_kind::{Cmd, Progress};
 
 use crate::checkout::Claim;
@@ -54,6 +55,9 @@ enum Verb {
         #[arg(long, env = "CRDB_KIND_WORKERS_PER_ZONE", default_value_t = 2,
               value_parser = clap::value_parser!(u8).range(1..=8))]
         workers_per_zone: u8,
+        /// Kubernetes clusters that the database spans; with 3, each has one machine
+        #[arg(long, value_enum, default_value = "1")]
+        sites: SiteCount,
         /// Create only the Kubernetes cluster, without operator or database
         #[arg(long)]
         kubernetes_only: bool,
@@ -61,7 +65,7 @@ enum Verb {
         #[arg(long)]
         release: bool,
     },
-    /// Delete the clusters of `up` and `test --keep`
+    /// Delete the clusters of `up`, and those that tests have kept
     Down,
     /// Build crdb, crdb-operator and kubectl-crdb into `target/bin`
     Build {
@@ -133,6 +137,15 @@ enum Verb {
     },
 }
 
+/// The values of `up --sites`.
+#[derive(Clone, Copy, ValueEnum)]
+enum SiteCount {
+    #[value(name = "1")]
+    One,
+    #[value(name = "3")]
+    Three,
+}
+
 fn main() -> ExitCode {
     let progress = Progress::new();
     match run_in_checkout(&Args::parse().verb, &progress) {
@@ -160,13 +173,15 @@ fn run_in_checkout(verb: &Verb, progress: &Progress) -> Result<()> {
 fn run(verb: &Verb, workspace: &Workspace) -> Result<()> {
     let progress = workspace.progress();
     match verb {
-        Verb::Up { workers_per_zone, kubernetes_only, release } => {
+        Verb::Up { workers_per_zone, sites, kubernetes_only, release } => {
             machine::ready_for_kubernetes(progress)?;
-            if *kubernetes_only {
-                return up::kubernetes(workspace, *workers_per_zone);
-            }
             let profile = if *release { Profile::Release } else { Profile::Dev };
-            up::up(workspace, profile, *workers_per_zone)
+            match (sites, kubernetes_only) {
+                (SiteCount::One, true) => up::kubernetes(workspace, *workers_per_zone),
+                (SiteCount::One, false) => up::up(workspace, profile, *workers_per_zone),
+                (SiteCount::Three, true) => up_sites::kubernetes(workspace),
+                (SiteCount::Three, false) => up_sites::up(workspace, profile),
+            }
         }
         Verb::Down => up::down(workspace),
         Verb::Build { release } => {

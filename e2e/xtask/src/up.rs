@@ -2,11 +2,12 @@
 //! psql at 127.0.0.1.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_kind::progress::now;
-use crdb_kind::{Cluster, ClusterConfig, Cmd, Host, HostPort, Progress};
+use crdb_kind::{Cluster, ClusterConfig, Cmd, Host, HostPort, Progress, Sites};
 use serde_json::json;
 
 use crate::images;
@@ -18,16 +19,35 @@ use crate::workspace::{Workspace, run_interactive};
 const CLUSTER: &str = "crdb";
 /// The SQL port on the host. 26257 is left free for nodes that are started manually.
 const SQL_PORT: HostPort = HostPort { container_port: 30257, host_port: 36257 };
+/// The SQL port of the first of three sites.
+const FIRST_SITE_PORT: HostPort = HostPort { host_port: 36261, ..SQL_PORT };
 /// The namespace of the operator.
 const OPERATOR_NAMESPACE: &str = "crdb-operator";
 /// The manifest of the database.
 const SAMPLE: &str = "deploy/samples/zones.yaml";
-const NAMESPACE: &str = "default";
+pub(crate) const NAMESPACE: &str = "default";
 /// The timeout for each condition of the new database.
 const AVAILABLE_S: u64 = 300;
 
 /// Creates the cluster, the operator and the database, or updates them if they exist.
 pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) -> Result<()> {
+    let progress = workspace.progress();
+    let host = prepare(workspace, profile)?;
+    let package = || images::package(workspace, profile);
+    let (cluster, _) = join(|| cluster_on(&host, workers_per_zone), package)?;
+    cluster.load_images(&images::TARGETS.map(images::name))?;
+    progress.step("install the operator", || install(workspace, &cluster))?;
+    let sample = Sample::read(workspace, SAMPLE)?;
+    progress.step("create the database", || sample.apply(workspace, &cluster))?;
+    for condition in ["Available", "FullyReplicated", "Ready"] {
+        let what = format!("wait until the database is {condition}");
+        progress.step(&what, || sample.wait(&cluster, condition, progress))?;
+    }
+    show(workspace, profile, &cluster, &host, &sample)
+}
+
+/// Builds the binaries and all that a cluster needs.
+pub(crate) fn prepare(workspace: &Workspace, profile: Profile) -> Result<Host> {
     let progress = workspace.progress();
     let host = Host::find(workspace.cache(), progress)?;
     // The cluster starts after the build: idle it would take CPU time from the compilers, and
@@ -37,21 +57,16 @@ pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) 
         progress.step("build the binaries", || run_interactive(workspace.build_binaries(profile)))
     };
     join(|| host.prepare(), build)?;
-    let package = || images::package(workspace, profile);
-    let (cluster, _) = join(|| cluster_on(&host, workers_per_zone), package)?;
-    cluster.load_images(&images::TARGETS.map(images::name))?;
-    progress.step("install the operator", || install(workspace, &cluster))?;
-    let sample = Sample::read(workspace)?;
-    progress.step("create the database", || sample.apply(workspace, &cluster))?;
-    for condition in ["Available", "FullyReplicated", "Ready"] {
-        let what = format!("wait until the database is {condition}");
-        progress.step(&what, || sample.wait(&cluster, condition, progress))?;
-    }
-    show(workspace, profile, &cluster, &host, &sample)
+    Ok(host)
+}
+
+/// Returns the clusters of `up --sites 3`.
+pub(crate) fn sites(host: &Host) -> Sites {
+    Sites::new(host, CLUSTER, Some(FIRST_SITE_PORT))
 }
 
 /// Runs two steps concurrently.
-fn join<A: Send, B>(
+pub(crate) fn join<A: Send, B>(
     first: impl FnOnce() -> Result<A> + Send,
     second: impl FnOnce() -> Result<B>,
 ) -> Result<(A, B)> {
@@ -65,7 +80,7 @@ fn join<A: Send, B>(
 pub(crate) fn kubernetes(workspace: &Workspace, workers_per_zone: u8) -> Result<()> {
     let host = Host::find(workspace.cache(), workspace.progress())?;
     let cluster = cluster_on(&host, workers_per_zone)?;
-    print_exports(workspace, None, &cluster, &host);
+    print_exports(workspace, None, &cluster.kubeconfig(), &cluster, &host);
     Ok(())
 }
 
@@ -76,13 +91,15 @@ fn cluster_on(host: &Host, workers_per_zone: u8) -> Result<Cluster> {
     host.up(&config)
 }
 
-/// Deletes this cluster and a kept test cluster, then the private docker daemon if it is unused.
+/// Deletes the clusters of `up` and of the tests, then the private docker daemon if it is unused.
 pub(crate) fn down(workspace: &Workspace) -> Result<()> {
     match Host::find_running(workspace.cache(), workspace.progress())? {
         Some(host) => {
             if host.clusters()?.iter().any(|name| name == test::CLUSTER) {
                 host.delete(test::CLUSTER)?;
             }
+            Sites::of_tests(&host).delete()?;
+            sites(&host).delete()?;
             host.down(CLUSTER)
         }
         None => {
@@ -93,7 +110,7 @@ pub(crate) fn down(workspace: &Workspace) -> Result<()> {
 }
 
 /// Installs both charts, or upgrades them to this checkout.
-fn install(workspace: &Workspace, cluster: &Cluster) -> Result<()> {
+pub(crate) fn install(workspace: &Workspace, cluster: &Cluster) -> Result<()> {
     let progress = workspace.progress();
     let chart = |name: &str| {
         let helm = cluster.helm().args_of(&["upgrade", "--install", name]);
@@ -117,44 +134,53 @@ fn install(workspace: &Workspace, cluster: &Cluster) -> Result<()> {
 }
 
 /// The sample database.
-struct Sample {
-    name: String,
+pub(crate) struct Sample {
+    file: &'static str,
+    pub(crate) name: String,
 }
 
 impl Sample {
-    fn read(workspace: &Workspace) -> Result<Sample> {
-        let path = workspace.root().join(SAMPLE);
-        let text = std::fs::read_to_string(&path).with_context(|| format!("read {SAMPLE}"))?;
+    pub(crate) fn read(workspace: &Workspace, file: &'static str) -> Result<Sample> {
+        let path = workspace.root().join(file);
+        let text = std::fs::read_to_string(&path).with_context(|| format!("read {file}"))?;
         let manifest: serde_yaml::Value =
-            serde_yaml::from_str(&text).with_context(|| format!("parse {SAMPLE}"))?;
+            serde_yaml::from_str(&text).with_context(|| format!("parse {file}"))?;
         let name = manifest.get("metadata").and_then(|metadata| metadata.get("name"));
         let name = name.and_then(|name| name.as_str());
-        let name = name.with_context(|| format!("{SAMPLE} has no metadata.name"))?.to_owned();
-        Ok(Sample { name })
+        let name = name.with_context(|| format!("{file} has no metadata.name"))?.to_owned();
+        Ok(Sample { file, name })
     }
 
     /// Applies the sample, and opens its SQL Service on this machine's port.
-    fn apply(&self, workspace: &Workspace, cluster: &Cluster) -> Result<()> {
-        let (path, progress) = (workspace.root().join(SAMPLE), workspace.progress());
+    pub(crate) fn apply(&self, workspace: &Workspace, cluster: &Cluster) -> Result<()> {
+        let (path, progress) = (workspace.root().join(self.file), workspace.progress());
         let apply = cluster.kubectl().arg(format_args!("--namespace={NAMESPACE}"));
         apply.clone().args_of(&["apply", "--filename"]).path(&path).run_with_retries(progress)?;
         // Clusters of earlier versions have a second Service on this port.
         let old = format!("{}-local-port", self.name);
-        apply
-            .clone()
-            .words("delete service --ignore-not-found")
-            .arg(old)
-            .run_with_retries(progress)?;
+        apply.words("delete service --ignore-not-found").arg(old).run_with_retries(progress)?;
+        self.open_port(cluster, progress)
+    }
+
+    /// Opens the SQL Service on this machine's port.
+    pub(crate) fn open_port(&self, cluster: &Cluster, progress: &Progress) -> Result<()> {
         // The port belongs to the SQL Service itself, so that it follows `kubectl crdb lb switch`.
         let service = json!({"type": "NodePort", "nodePort": SQL_PORT.container_port});
         let patch = json!({"spec": {"loadBalancer": {"service": service}}});
-        apply
+        cluster
+            .kubectl()
+            .arg(format_args!("--namespace={NAMESPACE}"))
             .args_of(&["patch", "crdbcluster", &self.name, "--type=merge", "--patch"])
             .arg(patch)
             .run_with_retries(progress)
     }
 
-    fn wait(&self, cluster: &Cluster, condition: &str, progress: &Progress) -> Result<()> {
+    pub(crate) fn wait(
+        &self,
+        cluster: &Cluster,
+        condition: &str,
+        progress: &Progress,
+    ) -> Result<()> {
         let wait = cluster
             .kubectl()
             .arg(format_args!("--namespace={NAMESPACE}"))
@@ -195,15 +221,21 @@ fn show(
     }
     ensure!(!live.is_empty(), "the database {} lists no live node", sample.name);
     progress.step("check SQL on the open port", || wait_for_sql(SQL_PORT.host_port))?;
-    print_exports(workspace, Some(profile), cluster, host);
+    print_exports(workspace, Some(profile), &cluster.kubeconfig(), cluster, host);
     progress.note(format_args!("psql -h 127.0.0.1 -p {} -U root defaultdb", SQL_PORT.host_port));
     Ok(())
 }
 
 /// Prints the shell exports for the cluster, kubectl, helm and the plugin.
-fn print_exports(workspace: &Workspace, profile: Option<Profile>, cluster: &Cluster, host: &Host) {
+pub(crate) fn print_exports(
+    workspace: &Workspace,
+    profile: Option<Profile>,
+    kubeconfig: &Path,
+    cluster: &Cluster,
+    host: &Host,
+) {
     let progress = workspace.progress();
-    progress.note(format_args!("export KUBECONFIG={}", cluster.kubeconfig().display()));
+    progress.note(format_args!("export KUBECONFIG={}", kubeconfig.display()));
     for (name, value) in host.docker().env() {
         progress.note(format_args!("export {name}={value}"));
     }
@@ -236,7 +268,7 @@ fn live_nodes_by_zone(
 }
 
 /// Waits until the port serves SQL, because kube-proxy needs a moment to program it.
-fn wait_for_sql(port: u16) -> Result<()> {
+pub(crate) fn wait_for_sql(port: u16) -> Result<()> {
     let end = now() + Duration::from_secs(30);
     loop {
         let attempt = send_ssl_request(port);

@@ -1,13 +1,14 @@
-//! The kind cluster of the `e2e` tier.
+//! The kind cluster of the `e2e` tier, and the three of the suite `multi-cluster`.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use crdb_kind::artifact::Artifact;
+use crdb_kind::cluster::SOURCE_VARIABLE;
 use crdb_kind::docker::Docker;
 use crdb_kind::tools::in_path;
-use crdb_kind::{ClusterConfig, Host, TestEnvironment, conda};
+use crdb_kind::{Cluster, ClusterConfig, Host, ImageSource, Site, Sites, TestEnvironment, conda};
 
 use super::tiers::Env;
 use crate::profile::Profile;
@@ -22,6 +23,8 @@ pub(crate) const CLUSTER: &str = "crdb-test";
 const OLD_IMAGE: &str = "crdb-node:v0.0.1-old";
 /// The node image that passes the preflight check of an upgrade but fails to start.
 const CRASHING_IMAGE: &str = "crdb-node:v9.0.0-crash";
+/// Today's node image under a later version.
+const NEXT_IMAGE: &str = "crdb-node:v9.0.1-next";
 
 /// The stand-in for Gitea's own image, which may not be reachable.
 const GITEA_IMAGE: &str = "crdb-test-gitea:local";
@@ -129,9 +132,49 @@ pub(super) fn start(
     }
     let cluster = host.up(&ClusterConfig::three_zones(CLUSTER))?;
     cluster.load_images(&names)?;
+    Ok(environment(workspace, &host, &cluster, cluster.kubeconfig()))
+}
+
+/// Creates or reuses the clusters of three sites, and returns the environment of their test. The
+/// test loads the images itself, because it also replaces a cluster.
+pub(super) fn start_sites(workspace: &Workspace) -> Result<Env> {
+    let docker = images::package(workspace, Profile::Dev)?;
+    build_variants(workspace, &docker, false)?;
+    docker.cmd().args_of(&["tag", &images::name("node"), NEXT_IMAGE]).run()?;
+    let host = Host::find(workspace.cache(), workspace.progress())?;
+    let sites = Sites::of_tests(&host);
+    sites.up()?;
+    let mut env = environment(workspace, &host, &sites.cluster(Site::Us), sites.kubeconfig());
+    let source = if host.facts().source == ImageSource::Local { "local" } else { "registry" };
+    env.push((SOURCE_VARIABLE.to_owned(), source.to_owned()));
+    let exports = env.iter().map(|(name, value)| format!("export {name}='{value}'\n"));
+    fs::write(exports_file(&sites), exports.collect::<String>())?;
+    Ok(env)
+}
+
+/// Returns the path of the shell script that sets the environment of the sites' test.
+fn exports_file(sites: &Sites) -> PathBuf {
+    sites.kubeconfig().with_extension("env")
+}
+
+/// Deletes the clusters of the sites, or with `keep` prints how to reach them.
+pub(super) fn stop_sites(workspace: &Workspace, keep: bool) -> Result<()> {
+    let progress = workspace.progress();
+    let Some(host) = Host::find_running(workspace.cache(), progress)? else { return Ok(()) };
+    let sites = Sites::of_tests(&host);
+    if keep {
+        let file = exports_file(&sites);
+        progress.note(format_args!("keeping the clusters until `make down`: . {}", file.display()));
+        return Ok(());
+    }
+    sites.delete()?;
+    host.release()
+}
+
+fn environment(workspace: &Workspace, host: &Host, cluster: &Cluster, kubeconfig: PathBuf) -> Env {
     let tools = &host.facts().artifacts;
     let mut env = TestEnvironment {
-        kubeconfig: cluster.kubeconfig(),
+        kubeconfig,
         kubectl: tools.kubectl.clone(),
         helm: tools.helm.clone(),
         bin_dir: workspace.bin_dir(Profile::Dev),
@@ -142,7 +185,7 @@ pub(super) fn start(
     .to_env();
     // Tests stop machines through docker.
     env.extend(host.docker().env());
-    Ok(env)
+    env
 }
 
 /// Deletes the cluster, or with `keep` prints how to reach it.

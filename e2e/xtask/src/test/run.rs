@@ -22,7 +22,7 @@ use super::build::{TestBinary, build};
 use super::kubernetes;
 use super::results::{Results, TierRun, summary};
 use super::runner::Runner;
-use super::suite::Suite;
+use super::suite::{MULTI_CLUSTER, Suite};
 use super::tiers::{Env, Tier};
 use crate::machine;
 use crate::profile::Profile;
@@ -160,6 +160,7 @@ impl Schedule<'_> {
         // No compiler runs from here on.
         self.workspace.reclaim_space();
         let keep = self.options.keep;
+        let on_sites = self.options.suite.is_some_and(|suite| suite.name == MULTI_CLUSTER);
         let cluster = std::thread::scope(|scope| {
             let background = scope.spawn(|| run_lane(&[Tier::Sim], self.envs.len() > 1));
             runs.extend(run_lane(
@@ -167,6 +168,7 @@ impl Schedule<'_> {
                 false,
             ));
             let cluster = self.envs.get(&Tier::E2e).map(|prepared| match prepared {
+                Ok(_) if on_sites => kubernetes::start_sites(self.workspace),
                 Ok(_) => kubernetes::start(
                     self.workspace,
                     keep,
@@ -179,7 +181,13 @@ impl Schedule<'_> {
         });
         if let Some(env) = cluster {
             runs.extend(self.run_tier(Tier::E2e, env.as_ref(), false));
-            if let Err(error) = kubernetes::stop(self.workspace, keep) {
+            let stopped = if on_sites {
+                let has_failed = runs.iter().any(|run| run.results.failed > 0);
+                kubernetes::stop_sites(self.workspace, has_failed)
+            } else {
+                kubernetes::stop(self.workspace, keep)
+            };
+            if let Err(error) = stopped {
                 runs.push(self.failure(Tier::E2e, "clean-up", &error));
             }
         }

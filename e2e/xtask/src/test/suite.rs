@@ -9,6 +9,9 @@ use super::tiers::Tier;
 /// The words of an `#[ignore]` reason before the suite's name.
 const MARKER: &str = "cargo xtask soak ";
 
+/// The suite that runs on three kind clusters instead of the usual one.
+pub(super) const MULTI_CLUSTER: &str = "multi-cluster";
+
 /// A named set of ignored tests.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Suite {
@@ -27,7 +30,7 @@ const fn on_kind(name: &'static str, image: Option<SoakImage>, about: &'static s
 }
 
 /// All suites.
-pub(crate) const SUITES: [Suite; 15] = [
+pub(crate) const SUITES: [Suite; 16] = [
     suite("apps", &[Tier::Clients], "Applications, and schema changes beside PostgreSQL"),
     suite("clients", &[Tier::Clients], "The drivers that take long to install"),
     suite("console", &[Tier::Clients], "Screenshots, and the pages of a large cluster"),
@@ -43,6 +46,7 @@ pub(crate) const SUITES: [Suite; 15] = [
     on_kind("day-two", Some(SoakImage::Release), "Upgrades, rollbacks, stops and resizes on kind"),
     on_kind("gitea", Some(SoakImage::Gitea), "Gitea on kind during a decommission and a zone loss"),
     on_kind("backup-on-kind", Some(SoakImage::SeaweedFs), "A lost cluster and drills on kind"),
+    on_kind(MULTI_CLUSTER, None, "One database on three kind clusters, up to the loss of a site"),
 ];
 
 impl Suite {

@@ -89,6 +89,7 @@ const SERVER: Layers = &[
     &["net", "peer"],
     &["cluster_view", "fuzz", "http"],
     &["node::config", "node::error", "node::io_runtime", "node::migrations", "node::own_batch"],
+    &["node::site_records"],
     &["node::audit", "node::drain_state", "node::forming", "node::planted", "node::span_configs"],
     &["node::lifecycle", "node::listeners", "node::tasks", "node::version"],
     &["node::store"],

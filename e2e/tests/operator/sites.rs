@@ -1,0 +1,190 @@
+//! One database in three namespaces, each with its own operator and with pods of the same names.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use crdb_api::conditions::{self, DEGRADED, READY, SITES_CONNECTED, SITES_IN_SYNC};
+use crdb_api::v1alpha1::{CrdbClusterStatus, SitePhase};
+use crdb_proto::admin::Membership::{Decommissioned, Decommissioning};
+use futures::future::try_join_all;
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use kube::ResourceExt as _;
+use kube::api::EvictParams;
+use serde_json::{Value, json};
+
+use crate::fixture::{Fixture, is_settled, spec};
+use crate::mounts::entry;
+
+const NAMES: [&str; 3] = ["us", "eu", "ap"];
+const POD: &str = "prod-a-1-0";
+/// The fault points that a site reaches without a disruptive step.
+const POINTS: [&str; 4] = ["observed", "applied", "status-written", "site-record-written"];
+
+fn site_spec() -> Value {
+    let mut spec = spec(&[("a", 1)]);
+    spec["tls"] = json!({"mode": "OperatorCA", "caOverlapSeconds": 0});
+    spec
+}
+
+fn sites_patch(fields: Value) -> Value {
+    json!({"spec": {"multiCluster": fields}})
+}
+
+/// Lets the operator exit at each point in turn, and then run.
+async fn crash_at(site: &mut Fixture, points: &[&str]) -> Result<()> {
+    for point in points {
+        site.run(&[&format!("--exit-at={point}")])?;
+        ensure!(site.operator_exit().await? == Some(86), "{point}");
+    }
+    site.run(&[])
+}
+
+async fn in_sync(site: &Fixture) -> Result<CrdbClusterStatus> {
+    site.wait("prod", "in sync with all sites", |status| {
+        let holds = |type_| conditions::is_true(&status.conditions, type_);
+        is_settled(status) && holds(SITES_CONNECTED) && holds(SITES_IN_SYNC)
+    })
+    .await
+}
+
+async fn pod_uid(site: &Fixture) -> Result<Option<String>> {
+    Ok(site.api::<Pod>().get(POD).await?.uid())
+}
+
+async fn own_ca(site: &Fixture) -> Result<String> {
+    Ok(entry(&site.api::<Secret>().get("prod-tls-ca").await?, "tls.crt"))
+}
+
+async fn wait_for_trust(site: &Fixture, ca: &str, expected: bool) -> Result<()> {
+    site.until(&format!("the trust in a CA is {expected}"), async || {
+        let bundle = entry(&site.api::<Secret>().get("prod-tls-node").await?, "ca.crt");
+        ensure!(bundle.contains(ca) == expected, "{bundle}");
+        Ok(())
+    })
+    .await
+}
+
+/// Converts a running cluster, and adds two sites. Also returns the entries of `sites`.
+async fn three_sites(test: &str) -> Result<([Fixture; 3], [Value; 3])> {
+    let mut us = Fixture::new(&format!("{test}-us")).await?;
+    let database = us.database.clone();
+    database.state().sites.is_supported = true;
+    database.state().sites.unresolved = NAMES.map(str::to_owned).into();
+    us.run(&[])?;
+    us.create("prod", site_spec()).await?;
+    let id = us.settled("prod").await?.cluster_id;
+    let mut entries = [0, 1, 2].map(|at| {
+        let (name, cidr) = (NAMES[at], format!("10.{at}.0.0/16"));
+        json!({"name": name, "peerDomain": format!("peers.{name}.example"), "cidrs": [cidr]})
+    });
+    let field = |site: &str, sites: &[Value]| json!({"site": site, "clusterID": id, "coordinator": "us", "sites": sites});
+    let unconverted = pod_uid(&us).await?;
+    us.change("prod", sites_patch(field("us", &entries[..1]))).await?;
+    us.wait_for_reason("prod", SITES_CONNECTED, "SiteUnreachable").await?;
+    assert_eq!(pod_uid(&us).await?, unconverted, "a domain that does not resolve is not used");
+    database.state().sites.unresolved.remove("us");
+    let bundle = |status: CrdbClusterStatus| json!(status.multi_cluster.map(|it| it.ca_bundle));
+    entries[0]["caBundle"] = bundle(in_sync(&us).await?);
+    let converted = pod_uid(&us).await?;
+
+    let eu = us.other_site(&format!("{test}-eu")).await?;
+    let ap = us.other_site(&format!("{test}-ap")).await?;
+    let mut sites = [us, eu, ap];
+    for at in [1, 2] {
+        let (site, mut spec) = (&mut sites[at], site_spec());
+        spec["multiCluster"] = field(NAMES[at], &entries);
+        site.create("prod", spec).await?;
+        crash_at(site, &POINTS[..3]).await?;
+        // Its node waits for Init now, as that of a new cluster would.
+        let status = site.wait_for_reason("prod", SITES_CONNECTED, "SiteUnreachable").await?;
+        entries[at]["caBundle"] = bundle(status);
+    }
+    for site in &sites {
+        site.change("prod", sites_patch(json!({"sites": entries}))).await?;
+    }
+    database.state().sites.unresolved.clear();
+    for site in &sites {
+        let status = in_sync(site).await?;
+        assert_eq!((&status.cluster_id, status.node_rows.len()), (&id, 1));
+    }
+    assert_eq!(pod_uid(&sites[0]).await?, converted, "a new site restarts nothing");
+    assert_eq!(database.init_calls().len(), 1);
+    Ok((sites, entries))
+}
+
+#[tokio::test]
+async fn restarts_and_evictions_take_turns_although_every_operator_crashes_everywhere() -> Result<()>
+{
+    let (mut sites, _) = Box::pin(three_sites("turns")).await?;
+    try_join_all(sites.iter_mut().map(async |site| {
+        let before = pod_uid(site).await?;
+        site.kill_operator();
+        let change = json!({"upgrade": {"restartRequest": "1"}, "tls": {"renewalRequest": "1"}});
+        site.change("prod", json!({"spec": change})).await?;
+        crash_at(site, &[&["secret-written", "recorded", "executed"][..], &POINTS].concat())
+            .await?;
+        let is_replaced =
+            async || (pod_uid(site).await? != before).then_some(()).context("not yet");
+        site.until("the pod is replaced", is_replaced).await
+    }))
+    .await?;
+    try_join_all(sites.iter().map(in_sync)).await?;
+    try_join_all(sites.iter().map(async |site| {
+        let evict = async || Ok(site.api::<Pod>().evict(POD, &EvictParams::default()).await?);
+        site.until("the eviction is allowed", evict).await
+    }))
+    .await?;
+    try_join_all(sites.iter().map(in_sync)).await?;
+    let database = &sites[0].database;
+    assert_eq!(database.state().sites.overlaps, []);
+    assert_eq!((database.init_calls().len(), database.membership_changes()), (1, vec![]));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_ca_rotates_across_sites_and_a_lost_site_goes_only_on_request() -> Result<()> {
+    let ([mut us, eu, mut ap], mut entries) = Box::pin(three_sites("loss")).await?;
+    let database = us.database.clone();
+    let (old_ca, us_ca) = (own_ca(&eu).await?, own_ca(&us).await?);
+    ap.kill_operator();
+    eu.change("prod", json!({"spec": {"tls": {"caRotationRequest": "1"}}})).await?;
+    let rotation = |it: &CrdbClusterStatus| Some(it.tls.clone()?.rotation?.message);
+    let waits = "waiting for the sites ap to load the new CA";
+    eu.wait("prod", waits, |it| rotation(it).is_some_and(|text| text == waits)).await?;
+    database.mounts.state().distrust.clear();
+    ap.run(&[])?;
+    eu.wait("prod", "rotated", |it| rotation(it).is_none()).await?;
+    let distrust = database.mounts.state().distrust.clone();
+    assert!(distrust.iter().all(|(_, peer)| *peer != eu.database.key(POD)), "{distrust:?}");
+    // The specs still have the old CA.
+    wait_for_trust(&ap, &old_ca, false).await?;
+
+    us.kill_operator();
+    database.cut_off(POD);
+    database.backdate_heartbeats(Duration::from_secs(3600));
+    eu.wait_for_reason("prod", DEGRADED, "NodeDown").await?;
+    entries[0] = json!({"name": "us", "state": "Removed"});
+    let removal = sites_patch(json!({"coordinator": "eu", "sites": entries}));
+    eu.change("prod", removal.clone()).await?;
+    eu.wait_for_reason("prod", SITES_IN_SYNC, "CoordinatorPending").await?;
+    assert_eq!(database.membership_changes(), []);
+    ap.change("prod", removal).await?;
+    for site in [&eu, &ap] {
+        let status = in_sync(site).await?.multi_cluster.unwrap_or_default();
+        assert_eq!(status.coordinator.as_deref(), Some("eu"));
+        assert_eq!(status.sites.last().map(|it| it.phase), Some(SitePhase::Removed));
+        wait_for_trust(site, &us_ca, false).await?;
+    }
+
+    // The site returns with the manifest that names it as the coordinator.
+    database.reconnect(POD);
+    us.run(&[])?;
+    us.wait_for_reason("prod", READY, "SiteRemoved").await?;
+    assert_eq!(
+        in_sync(&eu).await?.multi_cluster.and_then(|it| it.coordinator).as_deref(),
+        Some("eu")
+    );
+    assert_eq!(database.membership_changes(), [(1, Decommissioning), (1, Decommissioned)]);
+    assert_eq!(database.init_calls().len(), 1);
+    Ok(())
+}
