@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crdb_keys::{NodeId, StoreId, layout};
 use crdb_kv::{SendTicket, TransportError};
@@ -20,6 +21,7 @@ use super::ping_link::PingLink;
 use super::raft_link::{OnUnreachable, RaftLink};
 use super::streams::is_heartbeat_batch;
 use super::{AddressBook, Identity, PeerDialer, SnapshotLink, snapshot, tunnel};
+use crate::clock::elapsed;
 use crate::limits::Limits;
 
 /// The largest row limit with which a scan still uses the quick lane.
@@ -35,6 +37,8 @@ pub struct PeerLinks {
     tasks: TaskTracker,
     stop: CancellationToken,
     links: Mutex<HashMap<NodeId, Arc<Link>>>,
+    /// The earliest time at which another link is replaced for a change of certificates.
+    next_renewal: Mutex<Duration>,
 }
 
 struct Link {
@@ -75,6 +79,7 @@ impl PeerLinks {
             tasks,
             stop,
             links: Mutex::new(HashMap::new()),
+            next_renewal: Mutex::default(),
         }
     }
 
@@ -157,12 +162,26 @@ impl PeerLinks {
     fn link(&self, to: NodeId) -> Arc<Link> {
         let mut links = self.links.lock();
         let generation = self.dialer.certificate_generation();
-        if let Some(link) = links.get(&to).filter(|link| link.generation == generation) {
+        if let Some(link) = links.get(&to)
+            && (link.generation == generation || !self.take_renewal_turn(links.len()))
+        {
             return Arc::clone(link);
         }
         let link = Arc::new(self.open(to, generation));
         links.insert(to, Arc::clone(&link));
         link
+    }
+
+    /// Whether one of `links` may be replaced now. Replacing all at once would stall every quorum
+    /// until the handshakes end. All are replaced well within the peers' grace period.
+    fn take_renewal_turn(&self, links: usize) -> bool {
+        let (mut next, now) = (self.next_renewal.lock(), elapsed());
+        let is_due = now >= *next;
+        if is_due {
+            let links = u32::try_from(links).unwrap_or(u32::MAX).max(1);
+            *next = now + self.dialer.limits().certificate_grace / 10 / links;
+        }
+        is_due
     }
 
     fn open(&self, to: NodeId, generation: u64) -> Link {

@@ -37,33 +37,45 @@ impl PingLink {
     ) {
         let Self { peer, own, book, dialer } = &self;
         while pings.changed().await.is_ok() {
-            let Ok(stream) = open_stream(*peer, StreamKind::Ping, own, &**book, dialer).await
+            let Ok(mut stream) = open_stream(*peer, StreamKind::Ping, own, &**book, dialer).await
             else {
                 continue;
             };
             // An older ping would count the handshake as its round trip.
             pings.mark_unchanged();
-            if let Err(error) = self.pump(stream, &mut pings, &monitor).await {
-                debug!(%peer, %error, "ping stream closed");
-            }
-            monitor.lock().on_disconnect(*peer);
+            let error = loop {
+                let ended = self.pump(stream, &mut pings, &monitor).await;
+                monitor.lock().on_disconnect(*peer);
+                match ended {
+                    Ok(replacement) => stream = replacement,
+                    Err(error) => break error,
+                }
+            };
+            debug!(%peer, %error, "ping stream closed");
         }
     }
 
+    /// Pings until the stream fails, or returns its replacement after a change of certificates.
+    /// Pings go on during that handshake, or a slow one would look like a broken link.
     async fn pump(
         &self,
         stream: NetStream,
         pings: &mut watch::Receiver<Ping>,
         monitor: &Mutex<HealthMonitor>,
-    ) -> io::Result<()> {
+    ) -> io::Result<NetStream> {
         let writer = FrameWriter::new(QUEUED_BYTES_MAX);
         let mut reader = writer.connect(stream, self.dialer.limits());
         let (mut drain, mut outdated) = (std::pin::pin!(writer.drain()), Box::pin(self.outdated()));
         let generation = self.dialer.certificate_generation();
         // The send time of the newest answered ping.
         let mut answered = elapsed();
-        while generation == self.dialer.certificate_generation() {
+        let Self { peer, own, book, dialer } = self;
+        let mut replacement = Box::pin(open_stream(*peer, StreamKind::Ping, own, &**book, dialer));
+        loop {
             tokio::select! {
+                opened = &mut replacement, if generation != dialer.certificate_generation() => {
+                    return opened.map_err(io::Error::other);
+                }
                 pong = reader.next() => {
                     let pong: Pong = pong?;
                     answered = Duration::from_millis(pong.sent_millis);
@@ -86,7 +98,6 @@ impl PingLink {
                 }
             }
         }
-        Ok(())
     }
 
     /// Returns once new connections to the peer fail. A firewall may spare an open one, which then
@@ -132,6 +143,9 @@ mod tests {
             (pair(None).await, watch::channel(Ping::default()));
         let failure = async { link.dialer.record_failure(&address, String::new()) };
         let (ended, _) = tokio::join!(link.pump(near, &mut pings, &monitor), failure);
-        assert_eq!(ended.unwrap_err().to_string(), "nothing received from the peer for 4s");
+        assert_eq!(
+            ended.map(drop).unwrap_err().to_string(),
+            "nothing received from the peer for 4s"
+        );
     }
 }

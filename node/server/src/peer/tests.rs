@@ -260,7 +260,11 @@ async fn fixture_of(
     evaluators: Handle,
     credentials: Option<Arc<Credentials>>,
 ) -> Fixture {
-    let limits = Limits { keepalive_interval: Duration::from_millis(50), ..Limits::default() };
+    let limits = Limits {
+        keepalive_interval: Duration::from_millis(50),
+        certificate_grace: Duration::ZERO,
+        ..Limits::default()
+    };
     let (tasks, stop, server_stop) =
         (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
     let here = Handle::current();

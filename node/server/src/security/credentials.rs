@@ -41,6 +41,15 @@ struct Loaded {
     unlisted_issuer: Option<(String, Duration)>,
 }
 
+impl Loaded {
+    fn only_adds_trust_to(&self, old: &Self) -> bool {
+        let new = self.server.authorities();
+        let mut trusted = old.server.authorities().iter();
+        self.files.node == old.files.node
+            && trusted.all(|old| new.iter().any(|it| it.fingerprint == old.fingerprint))
+    }
+}
+
 #[derive(Debug, PartialEq, Eq)]
 struct Files {
     ca: String,
@@ -83,7 +92,7 @@ impl Credentials {
         Arc::clone(&self.loaded.read().server)
     }
 
-    /// A number that rises with each reload.
+    /// A number that rises with each reload after which connections to peers must be reopened.
     pub(crate) fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
     }
@@ -139,8 +148,11 @@ impl Credentials {
             let change = loaded.server.check_change_from(&self.current(), system_time());
             change.map_err(|it| it.in_file(&dir.node_paths().0))?;
             log_loaded(&loaded.server);
+            let keeps_connections = loaded.only_adds_trust_to(&self.loaded.read());
             *self.loaded.write() = loaded;
-            self.generation.fetch_add(1, Ordering::AcqRel);
+            if !keeps_connections {
+                self.generation.fetch_add(1, Ordering::AcqRel);
+            }
         }
         Ok(())
     }
@@ -174,4 +186,26 @@ fn log_loaded(server: &Server) {
         clusters = ?server.binding().clusters,
         "certificates loaded"
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::security::fixture::TestCredentials;
+
+    #[test]
+    fn connections_are_reopened_unless_a_reload_only_adds_a_ca() {
+        let [own, other] = [(); 2].map(|()| TestCredentials::new(Limits::default()));
+        let ca = |it: &TestCredentials| it.credentials.loaded.read().files.ca.clone();
+        let (own_ca, credentials) = (ca(&own), &own.credentials);
+        let trust = |bundle: String| {
+            std::fs::write(credentials.config.certs_dir.join("ca.crt"), bundle).unwrap();
+            credentials.reload();
+            (credentials.current().authorities().len(), credentials.generation())
+        };
+        assert_eq!(trust(ca(&other) + &own_ca), (2, 0));
+        assert_eq!(trust(own_ca), (1, 1));
+        own.rotate(true);
+        assert_eq!(credentials.generation(), 2);
+    }
 }
