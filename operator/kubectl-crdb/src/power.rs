@@ -12,6 +12,7 @@ use crate::contexts::{self, SitesChangeFlags};
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
 use crate::progress::Progress;
+use crate::site::specs::is_down;
 use crate::site_status;
 
 /// Runs `stop` or `start`.
@@ -22,7 +23,8 @@ pub(crate) async fn run(
 ) -> Result<ExitCode, Failure> {
     let (mut handles, flags) = (args.sites.find(global).await?, &args.change_flags);
     // If all sites ask, a refusal lasts only until the operators have seen each other's requests.
-    let is_partial = !site_status::missing(&contexts::clusters(&handles)).is_empty();
+    let clusters = contexts::clusters(&handles);
+    let is_partial = site_status::missing(&clusters).iter().any(|it| !is_down(&clusters, it));
     let refusal = |cluster: &CrdbCluster| {
         let refused =
             stop_obstacle(cluster).filter(|it| is_partial && it.reason == "StopRefused")?;
@@ -33,9 +35,9 @@ pub(crate) async fn run(
         refusal(cluster).map_or_else(|| progress(cluster, status, power), Progress::failed)
     })
     .await;
-    if result.is_err() {
-        // A refused request would otherwise stop its site unexpectedly later.
-        handles.retain(|it| refusal(&it.cluster).is_some());
+    if result.is_err() && handles.iter().any(|it| refusal(&it.cluster).is_some()) {
+        // A pending request would otherwise stop its site unexpectedly later.
+        handles.retain(|it| it.cluster.status.as_ref().and_then(summary).is_none());
         contexts::send(&mut handles, flags, |cluster| plan(cluster, Power::Running)).await?;
     }
     result
@@ -87,6 +89,9 @@ fn progress(cluster: &CrdbCluster, status: &CrdbClusterStatus, power: Power) -> 
     match (power, summary(status), ready) {
         (Power::Stopped, Some(line), _) if is_stopped => Progress::done(line),
         (_, Some(line), _) => Progress::waiting(line),
+        (Power::Running, None, Some(ready)) if ready.reason == "SiteRemoved" => {
+            Progress::failed(Failure::refused(&ready.message))
+        }
         (Power::Running, None, Some(ready)) => Progress::of_ready(ready, ""),
         _ => Progress::waiting(
             stop_obstacle(cluster).map_or("waiting for the operator", |it| &it.message),

@@ -1,6 +1,6 @@
 //! Judges the removal of nodes as a whole, before the prompt and before the spec is changed.
 
-use crdb_api::v1alpha1::{NodeRow, RemovalStatus, RemovalVerdict, SiteStatus};
+use crdb_api::v1alpha1::{NodeRow, Profile, RemovalStatus, RemovalVerdict, SiteStatus};
 use crdb_proto::admin::{
     DecommissionPreflightRequest, DecommissionPreflightResponse, DecommissionVerdict,
 };
@@ -39,7 +39,14 @@ pub(crate) async fn judge_site(
     let request = DecommissionPreflightRequest { nodes: site.node_ids.clone(), strict: false };
     let call = async |mut admin: tunnel::Admin| admin.decommission_preflight(request).await;
     let response = tunnel::call_admin(handle, call).await?;
-    describe(&format!("site {}", site.name), removal_status(&response).as_ref())
+    let mut removal = removal_status(&response);
+    // The operator would block it, but only after the pools were set to 0.
+    if handle.cluster.spec.profile == Profile::Production
+        && let Some(removal) = removal.as_mut().filter(|it| it.verdict == RemovalVerdict::Degraded)
+    {
+        removal.verdict = RemovalVerdict::Refused;
+    }
+    describe(&format!("site {}", site.name), removal.as_ref())
         .map_err(|it| it.hint("add nodes to other sites, or change the zone configurations"))
 }
 

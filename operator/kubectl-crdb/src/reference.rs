@@ -31,6 +31,10 @@ fn the_examples_of_the_manual_parse() {
 
 #[test]
 fn released_flags_stay() {
-    let lines = interface::of_command(Cli::command());
+    let mut lines = interface::of_command(Cli::command());
+    // Only --dead-sites lifts this requirement, but clap does not list a conditional one.
+    let parses = |line| crate::change::tests::parse(line).is_ok();
+    assert_eq!(["recover n1", "recover"].map(parses), [true, false]);
+    lines.push("kubectl-crdb recover: requires [argument 1]".to_owned());
     interface::assert_compatible(env!("CARGO_MANIFEST_DIR"), "kubectl-crdb", lines);
 }

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use crdb_api::v1alpha1::Power;
+use crdb_api::v1alpha1::{Power, Reconcile};
 use crdb_api::{CrdbCluster, conditions};
 use kube::ResourceExt as _;
 
@@ -57,11 +57,24 @@ fn restart_progress(cluster: &CrdbCluster, generation: Option<i64>) -> Progress 
     if cluster.spec.power == Power::Stopped {
         return Progress::failed(Failure::new("the cluster was stopped while this command waited"));
     }
+    if cluster.spec.reconcile == Reconcile::Paused {
+        return Progress::waiting("nothing happens while spec.reconcile is Paused");
+    }
     if cluster.spec.upgrade.paused {
         return Progress::waiting("restarts are paused until 'kubectl crdb upgrade resume'");
     }
     let over = condition.status == "False" && status.operation.is_none();
-    let line = if over { "every node was restarted".to_owned() } else { condition.message.clone() };
+    if over && !matches!(condition.reason.as_str(), "Idle" | "AwaitingFinalize") {
+        let text = format!("the operator has halted ({}): {}", condition.reason, condition.message);
+        return Progress::failed(
+            Failure::new(text).hint("the restart resumes once that is solved"),
+        );
+    }
+    let line = match &cluster.spec.multi_cluster {
+        _ if !over => condition.message.clone(),
+        Some(spec) => format!("every node of site {} was restarted", spec.site),
+        None => "every node was restarted".to_owned(),
+    };
     Progress { lines: vec![line], result: over.then_some(Ok(())) }
 }
 
@@ -88,12 +101,16 @@ mod tests {
         let code = |spec| exit_code(restart_progress(&cluster_with(spec, &idle), Some(1)));
         assert_eq!(code("upgrade: {paused: true}"), None);
         assert_eq!(code("power: Stopped"), Some(1));
+        assert_eq!((code("reconcile: Paused"), code("")), (None, Some(0)));
+        let halted = cluster_with("", &false_condition("Progressing", "NameConflict"));
+        assert_eq!(exit_code(restart_progress(&halted, Some(1))), Some(1));
     }
 
     #[test]
     fn completion_is_detected() {
         assert!(restart_progress(&from_yaml(DOWN), Some(2)).result.is_none());
-        let text = HEALTHY.replace("type: Degraded", "type: Progressing");
+        let text =
+            HEALTHY.replace("type: Degraded", "type: Progressing").replace("AsExpected", "Idle");
         assert!(restart_progress(&from_yaml(&text), Some(1)).result.is_some());
         assert!(restart_progress(&from_yaml(&text), Some(2)).result.is_none());
     }

@@ -129,6 +129,10 @@ pub(crate) async fn restore(global: &GlobalFlags, args: &RestoreArgs) -> Result<
         None => {
             let (storage, schedule) = args.storage.resolve(&handle).await?;
             if let Some(schedule) = schedule.filter(|_| args.chain.is_none()) {
+                crate::site_status::require_coordinator(
+                    &handle.cluster,
+                    "restores without --chain",
+                )?;
                 storage::check_sole_writer(&schedule)?;
             }
             RestoreSource {

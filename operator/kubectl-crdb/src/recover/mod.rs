@@ -99,7 +99,10 @@ pub(crate) async fn run(global: &GlobalFlags, args: &RecoverArgs) -> Result<Exit
     }
     if let Err(failure) = Box::pin(recovery.recover()).await {
         if recovery.record()?.is_confirmed() {
-            return Err(failure.hint("the cluster stays stopped; run the same command to continue"));
+            let first = if dead.is_empty() { "" } else { "stop any pod of a dead site, and " };
+            let hint =
+                format!("the cluster stays stopped; {first}run the same command to continue");
+            return Err(failure.hint(hint));
         }
         note("no volume was changed; starting the cluster again");
         if let Err(second) = Box::pin(recovery.end()).await {
@@ -108,10 +111,8 @@ pub(crate) async fn run(global: &GlobalFlags, args: &RecoverArgs) -> Result<Exit
         return Err(failure);
     }
     Box::pin(recovery.end()).await?;
-    for site in dead {
-        note(&format!(
-            "next, revoke site {site} with 'kubectl crdb site remove {site} --site-is-dead'"
-        ));
+    for command in sites::removals(&clusters, &dead) {
+        note(&format!("next, with the same --contexts: {command}"));
     }
     let mut handles: Vec<_> = recovery.sites.into_iter().map(|it| it.handle).collect();
     contexts::finish(&mut handles, flags, |_, status| replacement_progress(status, &lost)).await
@@ -257,6 +258,11 @@ impl Recovery<'_> {
                 }
             }
             note("applying the plan also suspends the cluster's backup schedules");
+            if !self.args.dead_sites.is_empty() {
+                output::warn(
+                    "never start the dead sites again: together they could serve a second copy",
+                );
+            }
             edit::confirm("Apply this plan?", flags)?;
             self.record()?.confirm().await?;
         }

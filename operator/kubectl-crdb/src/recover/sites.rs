@@ -7,6 +7,7 @@ use crdb_api::v1alpha1::{LinkStage, SitePhase};
 
 use crate::failure::Failure;
 use crate::nodes::{find_node, id_of};
+use crate::site::specs::is_removed;
 use crate::site_status::{self, site_of};
 
 /// Checks that every site is either among `clusters` or `dead`, and none is both.
@@ -49,8 +50,16 @@ pub(super) fn check_status(
     clusters: &[&CrdbCluster],
     dead: &BTreeSet<&str>,
 ) -> Result<(), Failure> {
-    for row in clusters.iter().flat_map(|it| site_status::rows(it)) {
+    let rows = || clusters.iter().flat_map(|it| site_status::rows(it));
+    for row in rows() {
         let site = row.name.as_str();
+        let is_probed = rows().any(|it| it.name == site && it.link.is_some());
+        if dead.contains(site) && !is_probed && !is_removed(clusters, site) {
+            return Err(Failure::refused(format!(
+                "site {site} could not be probed, so it may be alive"
+            ))
+            .hint("start a surviving node, or set the dead site's state to Removed"));
+        }
         let answers = row
             .link
             .as_ref()
@@ -68,6 +77,18 @@ pub(super) fn check_status(
         }
     }
     Ok(())
+}
+
+/// Returns the commands that revoke the dead sites. A dead coordinator goes first, because only a
+/// coordinator removes sites.
+pub(super) fn removals(clusters: &[&CrdbCluster], dead: &BTreeSet<&str>) -> Vec<String> {
+    let Some(first) = clusters.first() else { return Vec::new() };
+    let coordinator = site_status::reported(first).and_then(|it| it.coordinator.as_deref());
+    let command = |site: &str| format!("kubectl crdb site remove {site} --site-is-dead");
+    let handover = coordinator.filter(|it| dead.contains(it));
+    let handover = handover.map(|it| format!("{} --coordinator {}", command(it), site_of(first)));
+    let others = dead.iter().copied().filter(|it| Some(*it) != coordinator);
+    handover.into_iter().chain(others.map(command)).collect()
 }
 
 /// Returns the id of a node of any of the sites. Their pods may have the same names.
@@ -117,10 +138,23 @@ mod tests {
         assert_eq!(check_status(&[&us], &dead).unwrap_err().to_string(), "site eu still answers");
         eu_row(&mut us).link.as_mut().unwrap().failed_stage = Some(LinkStage::Route);
         assert!(check_status(&[&us], &dead).is_ok());
+        eu_row(&mut us).link = None;
+        assert!(check_status(&[&us], &dead).unwrap_err().to_string().contains("may be alive"));
     }
 
     #[test]
     fn the_record_of_a_single_cluster_keeps_its_format() {
         assert_eq!(arguments(&[3, 2].into(), &[].into()), "n2 n3");
+    }
+
+    #[test]
+    fn a_dead_coordinator_is_removed_first() {
+        assert_eq!(
+            removals(&[&site("eu")], &["ap", "us"].into()),
+            [
+                "kubectl crdb site remove us --site-is-dead --coordinator eu",
+                "kubectl crdb site remove ap --site-is-dead"
+            ]
+        );
     }
 }

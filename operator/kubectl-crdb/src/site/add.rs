@@ -295,6 +295,10 @@ fn join_progress(cluster: &CrdbCluster, status: &CrdbClusterStatus) -> Progress 
     let Some(ready) = conditions::find(&status.conditions, conditions::READY) else {
         return Progress::waiting("waiting for the operator");
     };
+    // The restore may wait for sites that are still to be added.
+    if ready.reason == "Restoring" && specs::is_active(cluster) {
+        return Progress::done("it has joined; the first site reports the restore");
+    }
     let mut progress = Progress::of_ready(ready, "");
     progress.result.take_if(|result| result.is_ok() && !specs::is_active(cluster));
     let connected = conditions::find(&status.conditions, conditions::SITES_CONNECTED);

@@ -29,6 +29,7 @@ pub(super) async fn run(
     // Only live sites have to agree, so that the work can be taken from one that is cut off.
     specs::check_complete(&handles, |site| specs::is_down(&clusters, site))?;
     check(&clusters, name)?;
+    check_succession(&clusters, Some(name), None)?;
     Box::pin(check_duties(&handles, name)).await?;
     let manifests = specs::preview(&handles, flags, |it| plan(it, name)).await?;
     if flags.dry_run {
@@ -47,6 +48,30 @@ pub(super) fn check(clusters: &[&CrdbCluster], name: &str) -> Result<(), Failure
     }
     Err(Failure::refused(format!("site {name} cannot be the coordinator"))
         .hint("choose a site of --contexts that stays Active and has a live node"))
+}
+
+/// Checks that a coordinator that is down can be succeeded by `next`: another live site has to
+/// agree, unless the old one is `removed`.
+pub(super) fn check_succession(
+    clusters: &[&CrdbCluster],
+    next: Option<&str>,
+    removed: Option<&str>,
+) -> Result<(), Failure> {
+    let current = clusters.iter().find_map(|it| site_status::reported(it)?.coordinator.as_deref());
+    let Some(lost) = current.filter(|it| specs::is_down(clusters, it)) else { return Ok(()) };
+    let live = clusters.iter().filter(|it| !specs::is_down(clusters, site_of(it))).count();
+    if live == 0 {
+        return Err(Failure::refused(
+            "no site reports a live node, so the database may have no quorum",
+        )
+        .hint("see 'kubectl crdb doctor --contexts'"));
+    }
+    if removed == Some(lost) || specs::is_removed(clusters, lost) || next.is_some() && live > 1 {
+        return Ok(());
+    }
+    Err(Failure::refused(format!("the coordinator {lost} is down")).hint(format!(
+        "if it is lost, run 'kubectl crdb site remove {lost} --site-is-dead --coordinator SITE'"
+    )))
 }
 
 /// Checks that site `name` has the schedules and users of the coordinator, which gives them up.

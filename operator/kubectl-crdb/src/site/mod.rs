@@ -7,7 +7,7 @@ mod coordinator;
 pub(crate) mod entry;
 pub(crate) mod list;
 mod remove;
-mod specs;
+pub(crate) mod specs;
 
 use std::process::ExitCode;
 

@@ -120,6 +120,7 @@ fn check(survivors: &[&CrdbCluster], args: &RemoveArgs) -> Result<(), Failure> {
                 .hint("name its successor with --coordinator"));
         }
     }
+    coordinator::check_succession(survivors, args.coordinator.as_deref(), Some(name))?;
     args.coordinator.iter().try_for_each(|next| coordinator::check(survivors, next))
 }
 
@@ -230,5 +231,13 @@ mod tests {
             [false, false, true]
         );
         assert_eq!(removal(&site("eu"), &args("us --coordinator eu")).unwrap().operations.len(), 2);
+    }
+
+    #[test]
+    fn a_lone_survivor_succeeds_a_coordinator_only_by_removing_it() {
+        let mut eu = site("eu");
+        eu.status.as_mut().unwrap().multi_cluster.as_mut().unwrap().sites[0].live_nodes = 0;
+        let passes = |removed| coordinator::check_succession(&[&eu], Some("eu"), removed).is_ok();
+        assert_eq!([None, Some("ap"), Some("us")].map(passes), [false, false, true]);
     }
 }

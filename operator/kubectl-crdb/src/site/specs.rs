@@ -41,12 +41,12 @@ pub(super) fn check_current(handle: &ClusterHandle) -> Result<(), Failure> {
 }
 
 /// Whether all objects declare a site as Removed.
-pub(super) fn is_removed(clusters: &[&CrdbCluster], site: &str) -> bool {
+pub(crate) fn is_removed(clusters: &[&CrdbCluster], site: &str) -> bool {
     clusters.iter().all(|it| it.spec.multi_cluster.as_ref().is_some_and(|it| it.removes(site)))
 }
 
 /// Whether all objects report that a site has no live node.
-pub(super) fn is_down(clusters: &[&CrdbCluster], site: &str) -> bool {
+pub(crate) fn is_down(clusters: &[&CrdbCluster], site: &str) -> bool {
     clusters.iter().all(|it| site_status::row(it, site).is_some_and(|row| row.live_nodes == 0))
 }
 

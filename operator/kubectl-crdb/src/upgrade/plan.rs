@@ -81,7 +81,7 @@ fn old_release(cluster: &CrdbCluster) -> Option<&Release> {
 }
 
 /// Returns the operations that change the fields in which two releases differ.
-fn release_patch(old: &Release, new: &Release) -> Vec<Value> {
+pub(super) fn release_patch(old: &Release, new: &Release) -> Vec<Value> {
     let digest = match &new.digest {
         Some(digest) => set("image.digest", digest),
         None => remove("image.digest"),

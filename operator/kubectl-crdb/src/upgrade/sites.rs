@@ -1,10 +1,11 @@
 //! Aligns the plans that an `upgrade` command makes for several sites.
 
 use crdb_api::CrdbCluster;
+use crdb_api::v1alpha1::Release;
 use serde_json::Value;
 
 use super::outcome::Goal;
-use super::plan::no_upgrade;
+use super::plan::{no_upgrade, release_patch};
 use crate::change::Change;
 use crate::failure::Failure;
 use crate::site_status::require_coordinator;
@@ -16,6 +17,9 @@ pub(super) struct JointPlan {
     retry: Option<Value>,
     /// The versions from which other sites upgrade. A site that runs one needs no rollback.
     old_versions: Vec<String>,
+    /// The new and old release of another site's rollback. A site that has completed an upgrade
+    /// without a new cluster version has no record of it.
+    rollback: Option<(Release, Release)>,
 }
 
 impl JointPlan {
@@ -32,10 +36,16 @@ impl JointPlan {
             sites.clone().filter_map(|it| plan(it).ok()).flat_map(|it| it.operations);
         let retry = operations
             .find(|it| it.get("path").is_some_and(|path| path == "/spec/upgrade/retryRequest"));
+        let rollback = sites.clone().find_map(|site| {
+            let upgrade = site.status.as_ref()?.upgrade.as_ref()?;
+            let patch = release_patch(&upgrade.to, &upgrade.from);
+            let rolls_back = !patch.is_empty() && plan(site).ok()?.operations.starts_with(&patch);
+            rolls_back.then(|| (upgrade.to.clone(), upgrade.from.clone()))
+        });
         let upgrades = sites.filter_map(|it| it.status.as_ref()?.upgrade.as_ref());
         let old_versions =
             upgrades.filter(|it| it.from != it.to).map(|it| it.from.version.clone()).collect();
-        Ok(Self { goal, retry, old_versions })
+        Ok(Self { goal, retry, old_versions, rollback })
     }
 
     /// Returns the change of one site.
@@ -45,8 +55,12 @@ impl JointPlan {
         plan: impl Fn(&CrdbCluster) -> Result<Change, Failure>,
     ) -> Result<Change, Failure> {
         let is_old = self.old_versions.contains(&cluster.spec.version);
+        let rollback = self.rollback.as_ref().filter(|(new, _)| *new == Release::of(&cluster.spec));
+        let operations = rollback.map(|(new, old)| release_patch(new, old)).unwrap_or_default();
         let mut change = match plan(cluster) {
-            Err(failure) if is_old && failure == no_upgrade() => Change::default(),
+            Err(failure) if (is_old || rollback.is_some()) && failure == no_upgrade() => {
+                Change { operations, ..Change::default() }
+            }
             Ok(_) if self.goal == Goal::Finalized && !cluster.is_coordinator() => Change::default(),
             planned => planned?,
         };
@@ -60,6 +74,8 @@ mod tests {
     use super::*;
     use crate::change::set;
     use crate::site_status::tests::site;
+    use crate::upgrade::plan::rollback;
+    use crate::upgrade::tests::upgrading;
 
     #[test]
     fn all_sites_retry_and_only_the_coordinator_finalizes() {
@@ -71,5 +87,13 @@ mod tests {
         let joint = JointPlan::new(&[&us, &eu], plan, Goal::Upgraded).unwrap();
         assert_eq!(joint.change(&eu, plan), joint.change(&us, plan));
         assert!(JointPlan::new(&[&eu], plan, Goal::Finalized).is_err());
+    }
+
+    #[test]
+    fn a_site_that_has_completed_the_upgrade_is_rolled_back_too() {
+        let [stuck, mut done] = ["Rolling", ""].map(|phase| upgrading("version: v0.2.0", phase));
+        done.status.as_mut().unwrap().release = Some(Release::of(&done.spec));
+        let joint = JointPlan::new(&[&stuck, &done], rollback, Goal::Upgraded).unwrap();
+        assert_eq!(joint.change(&done, rollback).unwrap().operations, [set("version", "v0.1.0")]);
     }
 }
