@@ -16,6 +16,9 @@ spec:
       - {name: ap, zones: [ap-a]}
   nodeDefaults:
     hostAntiAffinity: Preferred
+    # Without a request, the control planes on the same machine starve the nodes.
+    resources:
+      requests: {cpu: 250m}
     storage:
       data:
         size: 2Gi

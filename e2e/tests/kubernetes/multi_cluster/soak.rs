@@ -49,23 +49,27 @@ fn run(sites: &Sites, first: usize) -> Result<()> {
     if first == 1 {
         step("an ordinary cluster starts in us", create_database)?;
     }
-    let mut history = Vec::new();
+    let (mut history, mut failures) = (Vec::new(), Vec::new());
     for (number, next) in (1..).zip(&STEPS).skip(first - 1) {
-        under_load(sites, number, next, &mut history)
+        let failed = under_load(sites, number, next, &mut history)
             .with_context(|| format!("to continue here, set {FIRST_STEP_VARIABLE}={number}"))?;
+        failures.extend(failed);
     }
     // The site that came back empty serves writes, and all rows of the others.
     let last = Step::planned("all sites serve", &Site::ALL, |_| Ok(()));
-    under_load(sites, STEPS.len() + 1, &last, &mut history)
+    failures.extend(under_load(sites, STEPS.len() + 1, &last, &mut history)?);
+    ensure!(failures.is_empty(), "planned steps failed statements: {}", failures.join("; "));
+    Ok(())
 }
 
-/// Runs a step, reports what its clients saw, and checks the invariants.
+/// Runs a step, reports what its clients saw, and checks the invariants. Violations of the third
+/// are returned, because the later steps are still valid after them.
 fn under_load(
     sites: &Sites,
     number: usize,
     next: &Step,
     history: &mut Vec<WriteOutcomes>,
-) -> Result<()> {
+) -> Result<Vec<String>> {
     let mut writers = Vec::new();
     for &site in next.clients {
         let table = format!("step_{number}_{}", site.name());
@@ -85,7 +89,8 @@ fn under_load(
         note(&format!("step {number}: {}", report(site, next.fault, &written)));
         if next.fault.is_none() && written.failures.keys().any(|code| code != ADMIN_SHUTDOWN) {
             let WriteOutcomes { failures: codes, last_error, .. } = &written;
-            failures.push(format!("{}: {codes:?}, last error {last_error:?}", site.name()));
+            failures
+                .push(format!("step {number}, {}: {codes:?}, last {last_error:?}", site.name()));
         }
         history.push(written);
     }
@@ -99,8 +104,7 @@ fn under_load(
     note(&format!("step {number}: {lost} of {total} rows lost"));
     ensure!(lost == 0, "{lost} acknowledged rows are lost");
     note(&format!("step {number}: nodes stopped in turn: {:?}", watcher.finish()?));
-    ensure!(failures.is_empty(), "a planned step failed statements: {}", failures.join("; "));
-    Ok(())
+    Ok(failures)
 }
 
 fn report(site: Site, fault: Option<Fault>, written: &WriteOutcomes) -> String {

@@ -130,7 +130,12 @@ pub(super) fn create_database() -> Result<()> {
     let manifest = dev_cluster(json!({
         "tls": {"mode": "OperatorCA"},
         "topology": {"regions": regions},
-        "nodeDefaults": {"hostAntiAffinity": "Preferred", "storage": {"data": {"size": "1Gi"}}},
+        "nodeDefaults": {
+            "hostAntiAffinity": "Preferred",
+            // Without a request, the control planes starve the nodes.
+            "resources": {"requests": {"cpu": "250m"}},
+            "storage": {"data": {"size": "1Gi"}},
+        },
         "upgrade": {"canary": {"soakSeconds": 10}, "finalizeAfterSeconds": 10},
         // While it is alone, the site needs three nodes to keep its quorum through a restart.
         "pools": [{"name": "us", "region": "us", "zone": Us.zone(), "nodes": 3}],
