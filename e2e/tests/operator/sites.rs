@@ -163,6 +163,7 @@ async fn a_ca_rotates_across_sites_and_a_lost_site_goes_only_on_request() -> Res
     database.cut_off(POD);
     database.backdate_heartbeats(Duration::from_secs(3600));
     eu.wait_for_reason("prod", DEGRADED, "NodeDown").await?;
+    let reverted = sites_patch(json!({"sites": entries}));
     entries[0] = json!({"name": "us", "state": "Removed"});
     let removal = sites_patch(json!({"coordinator": "eu", "sites": entries}));
     eu.change("prod", removal.clone()).await?;
@@ -184,6 +185,11 @@ async fn a_ca_rotates_across_sites_and_a_lost_site_goes_only_on_request() -> Res
         in_sync(&eu).await?.multi_cluster.and_then(|it| it.coordinator).as_deref(),
         Some("eu")
     );
+    for site in [&eu, &ap] {
+        site.change("prod", reverted.clone()).await?;
+    }
+    let stays = "site us stays removed";
+    eu.wait("prod", stays, |it| it.conditions.iter().any(|it| it.message.contains(stays))).await?;
     assert_eq!(database.membership_changes(), [(1, Decommissioning), (1, Decommissioned)]);
     assert_eq!(database.init_calls().len(), 1);
     Ok(())

@@ -422,6 +422,10 @@ impl StatusInputs<'_> {
         ];
         if self.plan.restore.is_pending {
             restore::withhold(&mut updates, status.restore.as_ref());
+        } else if let Some(halt) = &self.plan.halt
+            && self.before.multi_cluster.as_ref().is_some_and(|it| it.closed)
+        {
+            sites::withhold(&mut updates, halt);
         } else if self.plan.sites.is_closed {
             restore::withhold(&mut updates, None);
         }

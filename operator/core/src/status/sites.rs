@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crdb_api::conditions::{SITES_CONNECTED, SITES_IN_SYNC, State};
+use crdb_api::conditions::{
+    AVAILABLE, LOAD_BALANCER_READY, READY, SITES_CONNECTED, SITES_IN_SYNC, State,
+};
 use crdb_api::v1alpha1::{
     DisruptionLeaseStatus, LinkStage, Liveness, Membership, MultiCluster, MultiClusterStatus,
     Profile, SitePhase, SiteStatus,
@@ -12,6 +14,7 @@ use crdb_api::v1alpha1::{
 use super::inputs::{ConditionUpdate, StatusInputs, count};
 use crate::certificates::own_bundle;
 use crate::observed::time_of;
+use crate::plan::Halt;
 use crate::production::DOMAINS_MIN;
 use crate::reason::{Class, Reason};
 use crate::sites::{LeaseState, SiteIdentity};
@@ -201,5 +204,15 @@ impl StatusInputs<'_> {
             return Vec::new();
         }
         down.iter().map(|node| node.name()).collect()
+    }
+}
+
+/// Replaces the conditions that would call a site ready while a halt keeps its Service closed.
+pub(super) fn withhold(updates: &mut [ConditionUpdate], halt: &Halt) {
+    for (type_, state, reason, message) in updates {
+        if matches!(*type_, READY | AVAILABLE | LOAD_BALANCER_READY) && *state != State::False {
+            (*state, *reason) = (State::False, halt.reason.into());
+            *message = format!("the SQL Service is still closed: {}", halt.message);
+        }
     }
 }

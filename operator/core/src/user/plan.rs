@@ -199,7 +199,15 @@ fn plan_deletion(user: &CrdbUser, observed: &Observed) -> Plan {
     let Some(id) = initialized_id(&cluster.object) else {
         return release("its cluster is not initialized");
     };
-    if cluster.object.remote_coordinator().is_some() {
+    if let Some(coordinator) = cluster.object.remote_coordinator() {
+        // This site may succeed it, and would then be the only one that knew of the deletion.
+        let sites = cluster.object.status.iter().flat_map(|it| &it.multi_cluster);
+        if sites.flat_map(|it| &it.sites).any(|it| it.name == *coordinator && it.live_nodes == 0) {
+            return Plan::Wait(Reason::ClusterNotReady.with(format!(
+                "the user cannot be dropped while the coordinator {coordinator} is down. To keep \
+                 it, set spec.deletionPolicy to Retain"
+            )));
+        }
         return release("this site is not the coordinator");
     }
     match obstacle(&cluster.object) {

@@ -173,7 +173,7 @@ pub fn secret_only(
 ) -> CrdbUserStatus {
     let mut status = user.status.clone().unwrap_or_default();
     note_secret(&mut status, user, credential);
-    let text = "the Secret is written. The same CrdbUser at the coordinator manages the SQL user";
+    let text = "the Secret is written but not verified: the coordinator manages the SQL user";
     let states = [State::True, State::Unknown, State::Unknown];
     with_conditions(
         user,

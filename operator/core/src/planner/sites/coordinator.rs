@@ -38,6 +38,7 @@ pub(super) fn claim(
         current.is_empty() || spec.removes(current) || voters(observed).next().is_some();
     let obstacle = match voters(observed).find(|(_, it)| it.coordinator != *wanted) {
         Some((name, _)) => Some(format!("the spec of site {name} names it too")),
+        None if !is_confirmed && *current == spec.site => Some("it has a live node".to_owned()),
         None => (!is_confirmed).then(|| format!("site {current} is back, or is listed as Removed")),
     };
     let until = obstacle.as_deref().unwrap_or("its operator has seen that all sites agree");
@@ -73,6 +74,11 @@ pub(super) fn plan_removals(
             (false, _, Some((other, _))) => {
                 (Reason::SpecDiffers, format!("site {other} lists site {name} as Removed"))
             }
+            (false, ..) if has_only_revoked_cas(name, observed, records) => {
+                let text =
+                    format!("site {name} stays removed: list it as Removed, or with a new CA");
+                (Reason::SpecDiffers, text)
+            }
             _ => {
                 plan.writes.extend(
                     (!plan.is_follower).then(|| tombstone(name, removed, observed, records)),
@@ -102,6 +108,16 @@ pub(super) fn plan_removals(
     // A node may be blocked only until another has left.
     findings.sort_by_key(|(reason, _)| *reason == Reason::RemovalBlocked);
     plan.findings.extend(findings.into_iter().next());
+}
+
+/// Whether the spec introduces a site with its CAs from before the removal, as a reverted manifest
+/// does. An issuer that other sites share is not revoked.
+fn has_only_revoked_cas(site: &str, observed: &Observed, records: &Records) -> bool {
+    let Some(Ok(bundle)) = observed.sites.introductions.get(site) else { return false };
+    let cas = fingerprints(&bundle.certificates);
+    !cas.is_empty()
+        && records.sites.get(site).is_some_and(|it| cas.is_subset(&it.body.retired))
+        && observed.trust().is_none_or(|it| cas.is_disjoint(&fingerprints(&it.shared_bundle())))
 }
 
 /// Returns the write that sets or clears the tombstone of a site.

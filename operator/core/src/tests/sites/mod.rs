@@ -164,6 +164,16 @@ fn a_spec_that_does_not_fit_the_nodes_changes_nothing() {
 }
 
 #[test]
+fn a_halted_site_with_a_closed_service_is_not_available() {
+    let mut world = World::new(0);
+    world.run(30);
+    world.sites[0].status.multi_cluster.as_mut().unwrap().closed = true;
+    world.sites[0].patch = json!({"multiCluster": {"clusterID": "other"}});
+    world.run(30);
+    assert!(condition(&world.sites[0], conditions::AVAILABLE).contains("still closed"));
+}
+
+#[test]
 fn every_violation_is_named() {
     let site = |name, domain, cidr| json!({"name": name, "peerDomain": domain, "cidrs": [cidr]});
     let sites = [
