@@ -16,7 +16,7 @@ use crate::contexts::{self, ContextFlags};
 use crate::failure::api_message;
 use crate::flags::GlobalFlags;
 use crate::logs;
-use crate::site::entry;
+use crate::site::{entry, specs};
 use crate::site_status::{self, site_of};
 
 /// The fields that each site has for itself.
@@ -136,6 +136,14 @@ fn compare(a: &CrdbCluster, b: &CrdbCluster) -> Vec<Finding> {
         let fix = "each object needs its own multiCluster.site, and the first site's clusterID";
         return vec![error("identity", failure.to_string(), fix)];
     }
+    for (judge, site) in [(a, site_of(b)), (b, site_of(a))] {
+        if specs::is_removed(&[judge], site) {
+            let text =
+                format!("{} has removed site {site}, which may serve old data", site_of(judge));
+            let fix = "do not reconnect it: delete its object, its volumes and its CA";
+            return vec![error("identity", text, fix)];
+        }
+    }
     let conflict = own_entry(a).zip(own_entry(b)).and_then(|(a, b)| entry::conflict(a, b));
     let conflict = conflict
         .map(|text| error("networks", text, "give each site its own pod network and peer domain"));
@@ -204,5 +212,13 @@ mod tests {
         eu.spec.upgrade.restart_request = "now".to_owned();
         eu.spec.cluster_settings.insert("x".to_owned(), "1".to_owned());
         assert_eq!(compare(&us, &eu)[0].message, "us and eu differ in spec.clusterSettings.x");
+    }
+
+    #[test]
+    fn a_removed_site_is_named() {
+        let mut us = site("us");
+        let removed = serde_yaml::from_str("{name: eu, state: Removed}").unwrap();
+        us.spec.multi_cluster.as_mut().unwrap().sites[1] = removed;
+        assert!(compare(&site("eu"), &us)[0].message.starts_with("us has removed site eu"));
     }
 }

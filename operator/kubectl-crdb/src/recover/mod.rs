@@ -354,6 +354,7 @@ fn replacement_progress(status: &CrdbClusterStatus, lost: &BTreeSet<u32>) -> Pro
         return Progress::waiting("the survivors start, and remove the lost nodes");
     }
     match conditions::find(&status.conditions, conditions::READY) {
+        Some(ready) if lost.is_empty() => Progress::of_ready(ready, ""),
         Some(ready) => Progress::of_ready(ready, "new nodes replace them: "),
         None => Progress::waiting("waiting for the operator"),
     }

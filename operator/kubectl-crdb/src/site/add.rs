@@ -7,8 +7,9 @@
 use std::process::ExitCode;
 
 use crdb_api::v1alpha1::{MultiCluster, PeerSecurity, Pool, Power, Site, SitePhase};
-use crdb_api::{CrdbCluster, CrdbClusterStatus, conditions, keys};
-use kube::api::PostParams;
+use crdb_api::{CrdbCluster, CrdbClusterStatus, conditions, keys, names};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
+use kube::api::{ListParams, PostParams};
 use kube::{Api, ResourceExt as _};
 
 use super::entry::{self, EntryFlags};
@@ -21,7 +22,7 @@ use crate::flags::GlobalFlags;
 use crate::output::note;
 use crate::progress::Progress;
 use crate::site_status::{self, declared, site_of};
-use crate::{client, edit, staleness};
+use crate::{client, edit, logs, staleness};
 
 /// Flags of `site add`.
 #[derive(Debug, Clone, clap::Args)]
@@ -121,6 +122,10 @@ async fn introduce(
     let stale = staleness::warning(&client, &cluster).await;
     let mut target = vec![ClusterHandle { client, api, namespace, cluster, stale }];
     target.iter().try_for_each(specs::check_current)?;
+    let is_readded = existing.is_none() && specs::is_removed(&contexts::clusters(&handles), name);
+    for new in target.iter().filter(|_| is_readded) {
+        Box::pin(check_leftovers(new)).await?;
+    }
     let all = snapshot(&handles, &target);
     let mut manifests = specs::preview(&handles, flags, |it| exchange(it, &all)).await?;
     if existing.is_some() {
@@ -148,6 +153,24 @@ async fn introduce(
     contexts::send(&mut target, flags, |it| exchange(it, &all)).await?;
     contexts::send(&mut handles, flags, |it| exchange(it, &all)).await?;
     contexts::finish(&mut target, flags, join_progress).await
+}
+
+/// Checks that a removed site has left no store or CA, which the new object would adopt.
+async fn check_leftovers(new: &ClusterHandle) -> Result<(), Failure> {
+    let name = new.cluster.name_any();
+    let failed = |error| Failure::request("look for leftovers of the removed site", &error);
+    let labels = ListParams::default().labels(&logs::selector(&keys::node_selector(&name)));
+    let claims = Api::<PersistentVolumeClaim>::namespaced(new.client.clone(), &new.namespace);
+    let claims = claims.list_metadata(&labels).await.map_err(failed)?;
+    let mut left = Vec::from_iter(claims.iter().map(|it| format!("pvc/{}", it.name_any())));
+    let secrets = Api::<Secret>::namespaced(new.client.clone(), &new.namespace);
+    let ca = secrets.get_metadata_opt(&names::ca_secret(&name)).await.map_err(failed)?;
+    left.extend(ca.map(|it| format!("secret/{}", it.name_any())));
+    if left.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::refused(format!("the removed site has left {}", left.join(" ")))
+        .hint(format!("label them {}=true, and delete them", keys::LABEL_RELEASE)))
 }
 
 fn snapshot(old: &[ClusterHandle], new: &[ClusterHandle]) -> Vec<CrdbCluster> {
@@ -302,6 +325,8 @@ fn join_progress(cluster: &CrdbCluster, status: &CrdbClusterStatus) -> Progress 
     let mut progress = Progress::of_ready(ready, "");
     progress.result.take_if(|result| result.is_ok() && !specs::is_active(cluster));
     let connected = conditions::find(&status.conditions, conditions::SITES_CONNECTED);
+    // That condition lags behind the phase.
+    let connected = connected.filter(|it| progress.result.is_none() || it.reason != "Joining");
     progress.lines.extend(connected.map(|it| it.message.clone()).filter(|it| !it.is_empty()));
     progress
 }

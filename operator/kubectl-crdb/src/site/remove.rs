@@ -87,7 +87,7 @@ pub(super) async fn run(global: &GlobalFlags, args: &RemoveArgs) -> Result<ExitC
     note(&format!(
         "If site {name} still has its object, turn off its deletionProtection, and run in its \
          context:\n  kubectl delete crdbcluster {object}\n\
-         Its volumes and its CA cannot be used again."
+         Then delete its volume claims and the Secret {object}-tls-ca: they cannot be used again."
     ));
     Ok(code)
 }
