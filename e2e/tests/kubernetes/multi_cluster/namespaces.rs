@@ -13,6 +13,8 @@ use crate::schedule::Access;
 use crate::{installation, scaling};
 
 const DOMAIN: &str = "cluster.local";
+/// The pod network of kind, which the sites share.
+const CIDR_FLAG: &str = "--cidr=10.244.0.0/16";
 
 #[test]
 fn sites_in_three_namespaces_share_a_database_and_restart_in_turn() -> Result<()> {
@@ -35,12 +37,12 @@ fn run(sites: &[SiteHandle; 3]) -> Result<()> {
     us.endpoint()?.retry("CREATE TABLE IF NOT EXISTS visits (site TEXT PRIMARY KEY)")?;
     us.endpoint()?.retry("UPSERT INTO visits VALUES ('us')")?;
     step("it becomes the first site", || {
-        change(us.plugin("site add us --peer-domain")?.arg(us.peer_domain(DOMAIN)))
+        change(us.plugin("site add us --peer-domain")?.arg(us.peer_domain(DOMAIN)).arg(CIDR_FLAG))
     })?;
     for (joined, site, pool) in [(1, eu, "b=r1/r1-b:1"), (2, ap, "c=r1/r1-c:1")] {
         let (name, target, domain) = (site.name, site.target(), site.peer_domain(DOMAIN));
         let add = format!("site add {name} --to-context {target} --peer-domain {domain}");
-        let add = across(sites.split_at(joined).0, &add)?.args_of(&["--pool", pool]);
+        let add = across(sites.split_at(joined).0, &add)?.args_of(&["--pool", pool, CIDR_FLAG]);
         step(&format!("{name} is added"), || change(add))?;
     }
     wait_until_settled(sites)?;
