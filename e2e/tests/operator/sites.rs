@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::conditions::{self, DEGRADED, READY, SITES_CONNECTED, SITES_IN_SYNC};
-use crdb_api::v1alpha1::{CrdbClusterStatus, SitePhase};
+use crdb_api::v1alpha1::{CrdbBackupSchedule, CrdbClusterStatus, SitePhase};
 use crdb_proto::admin::Membership::{Decommissioned, Decommissioning};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -12,10 +12,12 @@ use kube::ResourceExt as _;
 use kube::api::EvictParams;
 use serde_json::{Value, json};
 
+use crate::control_plane;
 use crate::fixture::{Fixture, is_settled, spec};
 use crate::mounts::entry;
 
 const NAMES: [&str; 3] = ["us", "eu", "ap"];
+const POLL: Duration = Duration::from_millis(300);
 const POD: &str = "prod-a-1-0";
 /// The fault points that a site reaches without a disruptive step.
 const POINTS: [&str; 4] = ["observed", "applied", "status-written", "site-record-written"];
@@ -70,6 +72,7 @@ async fn three_sites(test: &str) -> Result<([Fixture; 3], [Value; 3])> {
     let database = us.database.clone();
     database.state().sites.is_supported = true;
     database.state().sites.unresolved = NAMES.map(str::to_owned).into();
+    us.limits.insert("user_poll_interval", POLL);
     us.run(&[])?;
     us.create("prod", site_spec()).await?;
     let id = us.settled("prod").await?.cluster_id;
@@ -93,6 +96,7 @@ async fn three_sites(test: &str) -> Result<([Fixture; 3], [Value; 3])> {
     for at in [1, 2] {
         let (site, mut spec) = (&mut sites[at], site_spec());
         spec["multiCluster"] = field(NAMES[at], &entries);
+        site.limits.insert("user_poll_interval", POLL);
         site.create("prod", spec).await?;
         crash_at(site, &POINTS[..3]).await?;
         // Its node waits for Init now, as that of a new cluster would.
@@ -193,4 +197,59 @@ async fn a_ca_rotates_across_sites_and_a_lost_site_goes_only_on_request() -> Res
     assert_eq!(database.membership_changes(), [(1, Decommissioning), (1, Decommissioned)]);
     assert_eq!(database.init_calls().len(), 1);
     Ok(())
+}
+
+/// Applies an object with the name `app`.
+async fn declare(site: &Fixture, mut object: Value) -> Result<()> {
+    object["metadata"]["name"] = json!("app");
+    object["metadata"]["namespace"] = json!(site.namespace);
+    control_plane::apply(&site.client, &serde_json::from_value(object)?).await
+}
+
+async fn declare_user(site: &Fixture, password: &str) -> Result<()> {
+    let metadata = json!({"annotations": {crdb_api::keys::ANNOTATION_PASSWORD_FOR: "app"}});
+    let data = json!({"password": password});
+    declare(
+        site,
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data}),
+    )
+    .await?;
+    let spec = json!({"cluster": "prod", "passwordSecret": {"name": "app", "key": "password"}});
+    declare(site, json!({"apiVersion": "crdb.dev/v1alpha1", "kind": "CrdbUser", "spec": spec}))
+        .await
+}
+
+#[tokio::test]
+async fn an_object_is_ready_at_another_site_only_if_the_coordinator_has_applied_it() -> Result<()> {
+    let ([us, eu, ap], _) = Box::pin(three_sites("objects")).await?;
+    let password = async |reason| {
+        eu.user_is("app", reason).await?;
+        let secret = eu.api::<Secret>().get_opt("app-credentials").await?;
+        anyhow::Ok(secret.map(|it| entry(&it, "password")))
+    };
+    for (site, declared, reason, expected) in [
+        (&eu, "first", "NotInEffect", None),
+        (&us, "first", "NotCoordinator", Some("first")),
+        (&eu, "second", "NotInEffect", Some("first")),
+        (&us, "second", "NotCoordinator", Some("second")),
+        (&us, "third", "NotInEffect", Some("second")),
+    ] {
+        declare_user(site, declared).await?;
+        assert_eq!(password(reason).await?.as_deref(), expected, "{declared}");
+    }
+
+    let spec = json!({"cluster": "prod", "schedule": "@yearly", "storage": {"url": "s3://b"}});
+    let schedule =
+        json!({"apiVersion": "crdb.dev/v1alpha1", "kind": "CrdbBackupSchedule", "spec": spec});
+    declare(&eu, schedule.clone()).await?;
+    eu.until("the schedule is not in effect", async || {
+        let status = eu.api::<CrdbBackupSchedule>().get("app").await?.status.unwrap_or_default();
+        let ready = conditions::find(&status.conditions, READY).context("no status")?;
+        ensure!(ready.status == "False" && ready.message.contains("us has no"), "{ready:?}");
+        Ok(())
+    })
+    .await?;
+    declare(&us, schedule).await?;
+    ap.wait_for_reason("prod", SITES_IN_SYNC, "SpecDiffers").await?;
+    in_sync(&eu).await.map(drop)
 }

@@ -40,7 +40,7 @@ impl Fixture {
     }
 
     /// Waits until the condition Ready of a CrdbUser's current spec has `reason`.
-    async fn user_is(&self, name: &str, reason: &str) -> Result<CrdbUserStatus> {
+    pub(crate) async fn user_is(&self, name: &str, reason: &str) -> Result<CrdbUserStatus> {
         self.until(&format!("{name} is {reason}"), async || {
             let user = self.api::<CrdbUser>().get(name).await?;
             let status = user.status.unwrap_or_default();

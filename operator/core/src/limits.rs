@@ -93,6 +93,9 @@ crdb_settings::limits! {
         pub site_probe_interval: Duration = Duration::from_secs(10), min MIN;
         /// The interval at which an unchanged site record is written again.
         pub site_heartbeat: Duration = Duration::from_secs(30), min MIN;
+        /// The size of the list of CrdbUsers and schedules in the coordinator's site record. It
+        /// must leave room within the nodes' `site_record_bytes_max`.
+        pub site_objects_bytes_max: usize = 96 << 10, min 4 << 10;
         /// The time without a heartbeat after which another site may acquire the disruption lease.
         /// Two thirds of it must exceed `reconcile_timeout`.
         pub site_expiry: Duration = Duration::from_secs(300), min Duration::from_secs(1);

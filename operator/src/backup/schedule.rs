@@ -91,7 +91,9 @@ impl Reconciler<'_> {
         let unlabelled = ListParams::default().labels(&format!("!{}", keys::LABEL_SCHEDULE));
         backups.extend(manual.list(&unlabelled).await?.into_iter().filter_map(|it| it.0.ok()));
         let cluster = self.cluster(&self.schedule.spec.cluster).await?;
-        Ok(ScheduleObserved { cluster, backups, now: now().0.as_second() })
+        let coordinator_objects =
+            cluster.as_ref().and_then(|it| self.ctx.clusters.coordinator_objects(it));
+        Ok(ScheduleObserved { cluster, backups, coordinator_objects, now: now().0.as_second() })
     }
 
     async fn follow_interval(

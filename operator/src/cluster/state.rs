@@ -8,11 +8,12 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crdb_api::v1alpha1::{Liveness, Membership, SiteLink};
+use crdb_api::v1alpha1::{CrdbCluster, Liveness, Membership, SiteLink};
 use crdb_operator_core::build::Objects;
 use crdb_operator_core::observed::{ClusterView, MachineLabels, Preflight, RepairProgress};
 use crdb_operator_core::outcome::Applied;
 use crdb_operator_core::planner::ProbeTarget;
+use crdb_operator_core::sites::SiteObjects;
 use kube::ResourceExt;
 use tokio::time::Instant;
 
@@ -66,6 +67,16 @@ impl ClusterStates {
         }
     }
 
+    /// Returns the objects that the coordinator had listed when the site records were last read.
+    pub(crate) fn coordinator_objects(&self, cluster: &CrdbCluster) -> Option<SiteObjects> {
+        self.lock().get(&ClusterKey::of(cluster))?.coordinator_objects.clone()
+    }
+
+    /// Records the digest of the login that the database has accepted for a CrdbUser.
+    pub(crate) fn record_login(&self, cluster: &CrdbCluster, user: String, digest: String) {
+        self.with(&ClusterKey::of(cluster), |state| state.logins.insert(user, digest));
+    }
+
     pub(super) fn remove(&self, key: &ClusterKey) {
         self.lock().remove(key);
     }
@@ -85,6 +96,9 @@ pub(super) struct ClusterState {
     pub(super) repair: RepairProgress,
     pub(super) preflights: Option<CachedPreflights>,
     pub(super) probes: Option<CachedProbes>,
+    pub(super) coordinator_objects: Option<SiteObjects>,
+    /// The digests of accepted logins that are not in the site record yet, by CrdbUser.
+    pub(super) logins: BTreeMap<String, String>,
     /// The labels of machines, each with the time at which they were read.
     pub(super) machines: BTreeMap<String, (Instant, MachineLabels)>,
     /// The time at which all declared databases were last applied.

@@ -14,6 +14,7 @@ pub(super) async fn observe(ctx: &Context, user: &CrdbUser) -> Result<Observed, 
     let mut observed = Observed { now: now().0.as_second(), ..Observed::default() };
     let clusters = Api::<CrdbCluster>::namespaced(ctx.client.clone(), &namespace);
     let Some(object) = clusters.get_opt(&user.spec.cluster).await? else { return Ok(observed) };
+    observed.coordinator_objects = ctx.clusters.coordinator_objects(&object);
     if user.metadata.deletion_timestamp.is_some() {
         observed.cluster = Some(ClusterAccess { object, trust: None });
         return Ok(observed);

@@ -12,7 +12,7 @@ use crdb_api::keys;
 use crdb_api::v1alpha1::CrdbUser;
 use crdb_operator_core::user::{
     self as core, Applied, ClusterAccess, Credential, Login, Observed, Outcome, Password, Plan,
-    Problem, Reason, Update, secret,
+    Problem, Reason, SecretUpdate, Update, secret,
 };
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -92,13 +92,15 @@ async fn act(
                 .await?;
             return Ok(update.change.is_some());
         }
-        Plan::SecretOnly(login) => {
-            let user = object.user.clone();
+        Plan::SecretOnly(update) => {
+            let (user, SecretUpdate { login, problem }) = (object.user.clone(), *update);
             let status =
-                match Box::pin(write_secret(ctx, &user, cluster(), observed.stored.own(), *login))
+                match Box::pin(write_secret(ctx, &user, cluster(), observed.stored.own(), login))
                     .await?
                 {
-                    Ok(credential) => core::secret_only(&user, &credential, &now(), &ctx.limits),
+                    Ok(credential) => {
+                        core::secret_only(&user, &credential, problem, &now(), &ctx.limits)
+                    }
                     Err(why) => {
                         core::waiting(&user, &Reason::ReconcileError.with(why), &now(), &ctx.limits)
                     }
@@ -148,6 +150,10 @@ async fn update_user(
     }
     *applied_password = update.password_after(outcome.applied.as_ref(), observed);
     if let Some(login) = update.login_after(outcome.applied.as_ref()) {
+        if cluster.object.spec.multi_cluster.is_some() {
+            let digest = core::login_digest(&update.cluster_id, &user, &login);
+            ctx.clusters.record_login(&cluster.object, user.name_any(), digest);
+        }
         match write_secret(ctx, &user, cluster, observed.stored.own(), login).await? {
             Ok(credential) => outcome.written = Some(credential),
             Err(error) => outcome.secret_error = Some(error),

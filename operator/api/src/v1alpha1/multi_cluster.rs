@@ -142,6 +142,9 @@ pub struct SiteStatus {
     /// The number of those that are live.
     #[serde(default)]
     pub live_nodes: u32,
+    /// Whether it has asked for a stop, and has no live node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
     /// The regions of its pools.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub regions: Vec<String>,

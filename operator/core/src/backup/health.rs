@@ -31,17 +31,18 @@ impl SchedulePlanner<'_> {
             None => current.clone(),
         };
         let Problem { reason, message } = ready.1.clone();
-        // The schedule is as declared, but only the coordinator's knows the state of the backups.
-        let (ready, current, drill) = match reason {
-            Reason::NotCoordinator => {
-                ((State::True, ready.1.clone()), (State::Unknown, ready.1), None)
+        // Only the coordinator's schedule knows the state of the backups.
+        let (ready, current, drill) = match self.remote_coordinator() {
+            Some(_) => {
+                let state = State::from(reason == Reason::NotCoordinator);
+                ((state, ready.1.clone()), (State::Unknown, ready.1), None)
             }
-            _ => (ready, current, drill),
+            None => (ready, current, drill),
         };
         let (next, delay) = (self.next_backup(), self.requeue_after());
         let (generation, now) = (self.schedule.metadata.generation, time_of(self.observed.now));
         let mut status = self.status;
-        status.newest_restorable_time.take_if(|_| reason == Reason::NotCoordinator);
+
         (status.observed_generation, status.next_schedule_time) = (generation, next.map(time_of));
         status.conditions.retain(|it| it.type_ != DRILL_PASSED || drill.is_some());
         let all = [
@@ -224,7 +225,9 @@ impl SchedulePlanner<'_> {
         let is_busy = self.is_backing_up()
             || self.status.drill.is_some()
             || self.status.last_schedule_time == Some(time_of(now))
-            || self.obstacle.as_ref().is_some_and(|it| it.reason == Reason::ClusterNotReady);
+            || self.obstacle.as_ref().is_some_and(|it| {
+                matches!(it.reason, Reason::ClusterNotReady | Reason::NotInEffect)
+            });
         let poll = if is_busy { limits.job_poll_interval } else { limits.schedule_poll_interval };
         let due =
             [self.next_backup(), self.next_drill(), self.interval_due()].into_iter().flatten();

@@ -175,7 +175,8 @@ pub(super) fn usable_cluster<'a>(
         return Err(Reason::ClusterPaused.with(text));
     }
     let uid = found.metadata.uid.as_deref().unwrap_or_default();
-    if found.awaits_restore() && name != names::initial_restore(wanted, uid) {
+    let is_closed = found.status.iter().flat_map(|it| &it.multi_cluster).any(|it| it.closed);
+    if (found.awaits_restore() || is_closed) && name != names::initial_restore(wanted, uid) {
         return Err(not_ready("restored"));
     }
     Ok(id)

@@ -30,6 +30,7 @@ pub enum Reason {
     NoDrill,
     NodesTooOld,
     NotCoordinator,
+    NotInEffect,
     Overdue,
     ReconcileError,
     RegionsMissing,
@@ -81,6 +82,7 @@ impl Reason {
         Reason::NoDrill,
         Reason::NodesTooOld,
         Reason::NotCoordinator,
+        Reason::NotInEffect,
         Reason::Overdue,
         Reason::ReconcileError,
         Reason::RegionsMissing,
@@ -113,6 +115,7 @@ impl Reason {
             | Reason::JobPaused
             | Reason::NameConflict
             | Reason::NodesTooOld
+            | Reason::NotInEffect
             | Reason::ReconcileError
             | Reason::SecretNotFound
             | Reason::Suspended

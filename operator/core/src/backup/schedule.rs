@@ -28,6 +28,7 @@ use super::problem::{Problem, Reason};
 use crate::Limits;
 use crate::events::ClusterEvent;
 use crate::observed::time_of;
+use crate::sites::{SiteObjects, is_site_up};
 
 const KIND: &str = "CrdbBackupSchedule";
 
@@ -38,6 +39,8 @@ pub struct ScheduleObserved {
     pub cluster: Option<CrdbCluster>,
     /// The CrdbBackups that have the schedule's label, and those of no schedule.
     pub backups: Vec<CrdbBackup>,
+    /// The objects that the coordinator has listed, if the cluster is a site and they are known.
+    pub coordinator_objects: Option<SiteObjects>,
     /// The time in Unix seconds.
     pub now: i64,
 }
@@ -152,7 +155,10 @@ impl<'a> SchedulePlanner<'a> {
         planner.obstacle =
             planner.obstacle.take().or(suspended).or_else(|| planner.check_cluster().err());
         planner.follow_cluster();
-        planner.record_successes();
+        match planner.remote_coordinator() {
+            Some(_) => planner.forget_storage(),
+            None => planner.record_successes(),
+        }
         if planner.withdrawn().next().is_some() {
             // Its run is due again once it is deleted.
             planner.status.last_schedule_time = None;
@@ -202,23 +208,43 @@ impl<'a> SchedulePlanner<'a> {
 
     pub(super) fn check_cluster(&self) -> Result<(), Problem> {
         let (name, cluster) = (&self.schedule.spec.cluster, self.observed.cluster.as_ref());
-        if let Some(site) = cluster.and_then(CrdbCluster::remote_coordinator) {
-            let list =
-                cluster.and_then(|it| it.status.as_ref()).map_or(&[][..], |it| &it.conditions);
-            if !conditions::is_true(list, conditions::SITES_CONNECTED) {
-                let text =
-                    format!("the coordinator {site} may take no backups: see SitesConnected");
-                return Err(Reason::ClusterNotReady.with(text));
-            }
-            let text = format!("only the coordinator runs schedules: see this one at site {site}");
-            return Err(Reason::NotCoordinator.with(text));
-        }
         usable_cluster(name, cluster, "")?;
         let status = cluster.and_then(|cluster| cluster.status.as_ref());
-        match status.is_some_and(|it| conditions::is_true(&it.conditions, conditions::AVAILABLE)) {
-            true => Ok(()),
-            false => Err(Reason::ClusterNotReady.with(format!("cluster {name} is not Available"))),
+        if !status.is_some_and(|it| conditions::is_true(&it.conditions, conditions::AVAILABLE)) {
+            return Err(Reason::ClusterNotReady.with(format!("cluster {name} is not Available")));
         }
+        let Some((cluster, site)) = cluster.zip(self.remote_coordinator()) else { return Ok(()) };
+        let comparison = match &self.observed.coordinator_objects {
+            _ if !is_site_up(cluster, site, self.limits) => {
+                Err("has no live node or no heartbeat, so no backup runs".to_owned())
+            }
+            Some(objects) => objects.check_schedule(self.schedule),
+            None => Err("has not listed its objects yet".to_owned()),
+        };
+        Err(match comparison {
+            Ok(()) => {
+                Reason::NotCoordinator.with(format!("the coordinator {site} runs this schedule"))
+            }
+            Err(why) => Reason::NotInEffect.with(format!("the coordinator {site} {why}")),
+        })
+    }
+
+    pub(super) fn remote_coordinator(&self) -> Option<&'a str> {
+        self.observed.cluster.as_ref()?.remote_coordinator()
+    }
+
+    /// Drops what another coordinator's backups, pruning and drills outdate. If the schedule
+    /// returns here, it lists the storage anew, and prunes nothing before a drill has passed.
+    fn forget_storage(&mut self) {
+        let status = std::mem::take(&mut self.status);
+        self.status = CrdbBackupScheduleStatus {
+            cluster_id: status.cluster_id,
+            collection: status.collection,
+            adopted_chains: status.adopted_chains,
+            drill: status.drill,
+            conditions: status.conditions,
+            ..CrdbBackupScheduleStatus::default()
+        };
     }
 
     /// Starts afresh for another cluster or location, of which there is no backup yet.

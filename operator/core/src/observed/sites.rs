@@ -7,7 +7,7 @@ use crdb_api::v1alpha1::{Liveness, Membership, SiteLink};
 
 use super::faults::NodeFaults;
 use super::tls::SiteBundle;
-use crate::sites::{RawRecord, SharedRecord, SiteRecord, Stored};
+use crate::sites::{RawRecord, SharedRecord, SiteObjects, SiteRecord, Stored};
 
 /// A node of another site. It has neither a slot nor a store here, so no step can name it.
 #[derive(Clone, Debug, PartialEq)]
@@ -100,6 +100,11 @@ impl Records {
         self.lease_work().unwrap_or("evictions")
     }
 
+    /// Returns the objects that the coordinator has listed.
+    pub fn coordinator_objects(&self) -> Option<&SiteObjects> {
+        self.sites.get(&self.shared.body.coordinator)?.body.objects.as_ref()
+    }
+
     /// Whether a site has a tombstone.
     pub(crate) fn is_removed(&self, site: &str) -> bool {
         self.sites.get(site).is_some_and(|record| record.removed)
@@ -115,6 +120,8 @@ pub struct SitesView {
     pub records: Option<Records>,
     /// The error of reading them.
     pub error: Option<String>,
+    /// The CrdbUsers and CrdbBackupSchedules of this site, or `None` if they were not read.
+    pub objects: Option<SiteObjects>,
     /// The parsed `caBundle` of each active entry of the spec, or its error.
     pub introductions: BTreeMap<String, Result<SiteBundle, String>>,
     /// The results of the probes of each site, including this one.

@@ -24,6 +24,8 @@ pub struct SitesPlan {
     pub is_follower: bool,
     /// Whether the site serves no clients.
     pub is_closed: bool,
+    /// Whether the site that began the initial restore was removed or rebuilt before its end.
+    pub(crate) is_restore_orphaned: bool,
     /// The records to write, in order and up to the first failure.
     pub writes: Vec<RecordWrite>,
     /// The next change for a node of a site that has a tombstone.

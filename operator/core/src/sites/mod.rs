@@ -3,9 +3,12 @@
 //!
 //! `planner::sites` makes the decisions, and `certificates::sites` those about trust.
 
+mod objects;
 mod record;
 mod spec;
 
+pub(crate) use self::objects::is_site_up;
+pub use self::objects::{ObjectRecord, SiteObjects};
 pub use self::record::{
     FailedRelease, Lease, LeaseState, RawRecord, ReleaseRecord, SharedRecord, SiteRecord, Stored,
 };

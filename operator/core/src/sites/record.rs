@@ -10,6 +10,8 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::SiteObjects;
+
 /// The format of the records that this operator reads and writes.
 const FORMAT: u32 = 1;
 
@@ -139,6 +141,9 @@ pub struct SiteRecord {
     pub is_restoring: bool,
     /// The state of its upgrade.
     pub release: ReleaseRecord,
+    /// Its CrdbUsers and CrdbBackupSchedules, if it is the coordinator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub objects: Option<SiteObjects>,
 }
 
 /// The releases of one site. A release is written as `REPOSITORY:VERSION[@DIGEST]`.

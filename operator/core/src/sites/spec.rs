@@ -65,6 +65,7 @@ pub(crate) fn shared_fields(
         ("replication", digest(&spec.replication)),
         ("databases", digest(&spec.databases)),
         ("clusterSettings", digest(&spec.cluster_settings)),
+        ("the finalization of upgrades", digest(&spec.upgrade.finalize_delay_seconds())),
         ("multiCluster.coordinator", digest(&sites.coordinator)),
         ("multiCluster.sites", digest(&BTreeSet::from_iter(entries))),
     ];

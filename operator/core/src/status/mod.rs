@@ -427,7 +427,8 @@ impl StatusInputs<'_> {
         {
             sites::withhold(&mut updates, halt);
         } else if self.plan.sites.is_closed {
-            restore::withhold(&mut updates, None);
+            let orphaned = self.plan.sites.is_restore_orphaned.then(restore::orphaned);
+            restore::withhold(&mut updates, orphaned.as_ref());
         }
         updates
     }

@@ -22,3 +22,14 @@ pub(super) fn withhold(updates: &mut [ConditionUpdate], restore: Option<&Initial
         (*reason, *message) = (new_reason, text.to_owned());
     }
 }
+
+/// Returns the state of a restore that no operator follows any more.
+pub(super) fn orphaned() -> InitialRestoreStatus {
+    let text = "the site that began the restore was lost before its end. Start over with empty \
+                sites, or remove spec.restore at all sites to open the database as it is";
+    InitialRestoreStatus {
+        state: InitialRestoreState::Failed,
+        message: text.to_owned(),
+        collection: None,
+    }
+}

@@ -79,6 +79,7 @@ impl StatusInputs<'_> {
             },
             heartbeat_time: (!body.operator_version.is_empty())
                 .then(|| time_of(observed.now - age)),
+            stopped: body.is_stopping && row.live_nodes == 0,
             regions: Vec::from_iter(body.regions),
             versions: Vec::from_iter(body.release.versions),
             operator_version: body.operator_version,
@@ -115,7 +116,7 @@ impl StatusInputs<'_> {
 
     fn unread(&self) -> Option<(Reason, String)> {
         let sites = &self.observed.sites;
-        let why = sites.error.as_deref().unwrap_or("no node here has a quorum");
+        let why = sites.error.as_deref().unwrap_or("no node here is live");
         sites
             .records
             .is_none()
@@ -130,6 +131,10 @@ impl StatusInputs<'_> {
         let (observed, own) = (self.observed, &spec.site);
         let mut failures = Vec::new();
         for site in spec.active() {
+            if rows.iter().any(|row| row.name == site.name && row.stopped) {
+                failures.push(format!("site {} was stopped, and has not rejoined", site.name));
+                continue;
+            }
             let Some(link) = observed.sites.link(&site.name) else { continue };
             let Some(stage) = link.failed_stage else { continue };
             let text = format!("{}: {}", link.message, stage.remedy());

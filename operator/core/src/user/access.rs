@@ -18,7 +18,7 @@ pub struct Access {
 
 impl Access {
     /// Collects the lists of a spec or a status.
-    pub(super) fn new(roles: &[String], grants: &[Grant]) -> Access {
+    pub(crate) fn new(roles: &[String], grants: &[Grant]) -> Access {
         let privileges = grants.iter().flat_map(|grant| {
             let schema = grant.schema.as_deref().unwrap_or(DEFAULT_SCHEMA);
             let schema = grant.target.has_schema().then(|| schema.to_owned());
@@ -30,7 +30,7 @@ impl Access {
 
     /// Returns the record that the database stores with a user. Backups hold it, so its form never
     /// changes: a JSON array of the roles and the grants.
-    pub(super) fn to_record(&self) -> String {
+    pub(crate) fn to_record(&self) -> String {
         let mut record = json!([self.roles(), self.grants()]);
         record.sort_all_objects();
         record.to_string()

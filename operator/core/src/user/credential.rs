@@ -48,6 +48,16 @@ pub enum Login {
     Issue(Validity),
 }
 
+impl Login {
+    /// Whether this is the `stored` credential or its renewal.
+    pub(super) fn continues(&self, stored: &Credential) -> bool {
+        match self {
+            Login::Known(declared) => declared == stored,
+            Login::Issue(_) => matches!(stored, Credential::Certificate(_)),
+        }
+    }
+}
+
 /// Returns the credential in the user's Secret, if it is intact.
 pub(super) fn stored(user: &CrdbUser, observed: &Observed) -> Option<Credential> {
     let secret = observed.stored.own()?;

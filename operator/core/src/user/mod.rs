@@ -8,7 +8,7 @@
 //! 1. A SQL user is changed or dropped only under the namespace and name of the CrdbUser, which the
 //!    database stores with it. Only `takeOver` replaces another marker.
 //! 2. The Secret gets a password only after the database has accepted it, and a certificate only
-//!    while this CrdbUser manages the SQL user.
+//!    while this CrdbUser manages the SQL user, or once its namesake at the coordinator does.
 //! 3. A role or privilege is recorded in the database by the transaction that grants it, so that a
 //!    backup has both, and before that in the status, for old nodes. No other is revoked.
 //! 4. A password is read only from a Secret that names the CrdbUser. A Secret is written only if it
@@ -17,6 +17,7 @@
 
 mod access;
 mod credential;
+mod follower;
 mod observed;
 mod plan;
 mod problem;
@@ -28,6 +29,7 @@ mod validate;
 
 pub use self::access::Access;
 pub use self::credential::{Credential, Login, Password};
+pub use self::follower::{SecretUpdate, login_digest};
 pub use self::observed::{ClusterAccess, Observed, SourceSecret, StoredSecret};
 pub use self::plan::{AccessCall, Change, Plan, Update, has_finalizer, plan, wants_finalizer};
 pub use self::problem::{Problem, Reason};

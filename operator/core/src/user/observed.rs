@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::credential::Password;
 use crate::observed::{KeyPair, Trust};
+use crate::sites::SiteObjects;
 
 /// The observation of a CrdbUser. It has no `Debug`, because it holds Secrets.
 #[derive(Clone, Default)]
@@ -24,6 +25,8 @@ pub struct Observed {
     /// The password that the database last accepted from this process. Others can edit or restore
     /// the Secret, so that alone does not show it.
     pub applied_password: Option<Password>,
+    /// The objects that the coordinator has listed, if the cluster is a site and they are known.
+    pub coordinator_objects: Option<SiteObjects>,
     /// The time in Unix seconds.
     pub now: i64,
 }

@@ -6,11 +6,13 @@ use crdb_api::v1alpha1::{CrdbCluster, CrdbUser, Power, Reconcile, UserDeletionPo
 
 use super::access::Access;
 use super::credential::{self, Credential, Login};
+use super::follower::{self, SecretUpdate};
 use super::observed::{ClusterAccess, Observed, StoredSecret};
 use super::problem::{Problem, Reason};
 use super::secret;
 use super::validate::validate;
 use crate::Limits;
+use crate::sites::is_site_up;
 
 /// The finalizer with which the API server marks a deletion with `--cascade=orphan`.
 const FINALIZER_ORPHAN: &str = "orphan";
@@ -23,7 +25,7 @@ pub enum Plan {
     /// The SQL user and the Secret are brought up to date.
     Update(Box<Update>),
     /// Only the Secret is written, because the SQL user is the coordinator's to manage.
-    SecretOnly(Box<Login>),
+    SecretOnly(Box<SecretUpdate>),
     /// The SQL user is dropped, and then the finalizer is removed.
     Drop {
         /// Whether a failure keeps the finalizer. It does not for a user that was never confirmed.
@@ -104,7 +106,7 @@ pub fn wants_finalizer(user: &CrdbUser) -> bool {
 /// Plans one reconcile. `fresh_password` is random, and is used if one has to be generated.
 pub fn plan(user: &CrdbUser, observed: &Observed, fresh_password: &str, limits: &Limits) -> Plan {
     if user.metadata.deletion_timestamp.is_some() {
-        return plan_deletion(user, observed);
+        return plan_deletion(user, observed, limits);
     }
     plan_update(user, observed, fresh_password, limits).unwrap_or_else(Plan::Wait)
 }
@@ -124,6 +126,9 @@ fn plan_update(
     let Some(cluster_id) = initialized_id(&cluster.object) else {
         return Err(Reason::ClusterNotReady.with(format!("cluster {name} is not initialized yet")));
     };
+    if is_removed_site(&cluster.object) {
+        return Err(Reason::ClusterNotReady.with(format!("this site of {name} is removed")));
+    }
     check_rivals(user, observed, cluster_id)?;
     if secret::serves_tls(cluster) && cluster.trust.is_none() {
         let text = format!("the CA of cluster {name} is missing; see its CertificatesValid");
@@ -137,8 +142,9 @@ fn plan_update(
         ))),
         _ => credential::declared(user, cluster, observed, fresh_password, limits),
     };
-    if cluster.object.remote_coordinator().is_some() {
-        return Ok(Plan::SecretOnly(Box::new(login?)));
+    if let Some(site) = cluster.object.remote_coordinator() {
+        let update = follower::plan(user, observed, site, cluster_id, login)?;
+        return Ok(Plan::SecretOnly(Box::new(update)));
     }
     let is_managed = manages(user, cluster_id);
     let unreachable = obstacle(&cluster.object);
@@ -160,8 +166,7 @@ fn plan_update(
             {
                 false
             }
-            (Ok(Login::Known(declared)), Some(stored)) => declared == stored,
-            (Ok(Login::Issue(_)), Some(Credential::Certificate(_))) => true,
+            (Ok(declared), Some(stored)) => declared.continues(stored),
             _ => false,
         };
     let holds = |type_| conditions::is_true(&status.conditions, type_);
@@ -187,7 +192,7 @@ fn plan_update(
     })))
 }
 
-fn plan_deletion(user: &CrdbUser, observed: &Observed) -> Plan {
+fn plan_deletion(user: &CrdbUser, observed: &Observed, limits: &Limits) -> Plan {
     let release = |why: &str| Plan::Release(why.to_owned());
     if !wants_finalizer(user) {
         return release("spec.deletionPolicy is Retain");
@@ -201,10 +206,11 @@ fn plan_deletion(user: &CrdbUser, observed: &Observed) -> Plan {
     };
     if let Some(coordinator) = cluster.object.remote_coordinator() {
         // This site may succeed it, and would then be the only one that knew of the deletion.
-        let sites = cluster.object.status.iter().flat_map(|it| &it.multi_cluster);
-        if sites.flat_map(|it| &it.sites).any(|it| it.name == *coordinator && it.live_nodes == 0) {
+        let is_pending = !is_site_up(&cluster.object, coordinator, limits)
+            || observed.coordinator_objects.as_ref().is_some_and(|it| it.is_dropping(user));
+        if is_pending && !is_removed_site(&cluster.object) {
             return Plan::Wait(Reason::ClusterNotReady.with(format!(
-                "the user cannot be dropped while the coordinator {coordinator} is down. To keep \
+                "the coordinator {coordinator} is down, or has not dropped the user yet. To keep \
                  it, set spec.deletionPolicy to Retain"
             )));
         }
@@ -218,6 +224,10 @@ fn plan_deletion(user: &CrdbUser, observed: &Observed) -> Plan {
             "the user cannot be dropped: {message}. To keep it, set spec.deletionPolicy to Retain"
         ))),
     }
+}
+
+fn is_removed_site(cluster: &CrdbCluster) -> bool {
+    cluster.spec.multi_cluster.as_ref().is_some_and(|it| it.removes(&it.site))
 }
 
 fn live_cluster(observed: &Observed) -> Option<&ClusterAccess> {

@@ -17,6 +17,7 @@ pub enum Reason {
     Insecure,
     NameConflict,
     NotCoordinator,
+    NotInEffect,
     ObjectMissing,
     PasswordInvalid,
     PasswordNotAllowed,
@@ -51,6 +52,7 @@ impl Reason {
         Reason::Insecure,
         Reason::NameConflict,
         Reason::NotCoordinator,
+        Reason::NotInEffect,
         Reason::ObjectMissing,
         Reason::PasswordInvalid,
         Reason::PasswordNotAllowed,
@@ -70,6 +72,7 @@ impl Reason {
             | Reason::ClusterNotReady
             | Reason::ClusterPaused
             | Reason::ClusterStopped
+            | Reason::NotInEffect
             | Reason::ObjectMissing
             | Reason::PasswordNotFound
             | Reason::ReconcileError => Class::Waiting,

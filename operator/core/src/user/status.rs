@@ -168,20 +168,17 @@ fn note_secret(status: &mut CrdbUserStatus, user: &CrdbUser, credential: &Creden
 pub fn secret_only(
     user: &CrdbUser,
     credential: &Credential,
+    problem: Option<Problem>,
     now: &Time,
     limits: &Limits,
 ) -> CrdbUserStatus {
     let mut status = user.status.clone().unwrap_or_default();
     note_secret(&mut status, user, credential);
-    let text = "the Secret is written but not verified: the coordinator manages the SQL user";
-    let states = [State::True, State::Unknown, State::Unknown];
-    with_conditions(
-        user,
-        status,
-        states.map(|it| (it, Reason::NotCoordinator.with(text))),
-        now,
-        limits,
-    )
+    let ready = if problem.is_some() { State::False } else { State::True };
+    let text = "the Secret is written, and the same CrdbUser is Ready at the coordinator";
+    let problem = problem.unwrap_or_else(|| Reason::NotCoordinator.with(text));
+    let states = [ready, State::Unknown, State::Unknown];
+    with_conditions(user, status, states.map(|it| (it, problem.clone())), now, limits)
 }
 
 fn failure(user: &CrdbUser, applied: &Applied) -> Option<Problem> {
@@ -263,7 +260,7 @@ pub fn requeue_after(status: &CrdbUserStatus, observed: &Observed, limits: &Limi
     let mut delay = match ready.map(|it| (it.status.as_str(), it.reason.as_str())) {
         Some(("True", _)) => limits.user_poll_interval,
         // These are found without a call to the database.
-        Some((_, "ClusterNotFound" | "ClusterNotReady")) => limits.requeue_waiting,
+        Some((_, "ClusterNotFound" | "ClusterNotReady" | "NotInEffect")) => limits.requeue_waiting,
         _ => limits.requeue_blocked,
     };
     // Several polls must fit into the last third of a certificate's life, and into each phase of a

@@ -1,11 +1,16 @@
 //! Observes the other sites of a database, through a local node.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
 use crdb_api::v1alpha1::{CrdbCluster, Liveness, Membership, MultiCluster, Power, SiteLink};
 use crdb_operator_core::observed::{Observed, Records};
 use crdb_operator_core::planner::probe_targets;
+use crdb_operator_core::sites::SiteObjects;
 use crdb_operator_core::validate::Desired;
+use kube::api::{Api, ListParams};
+use kube::core::{DeserializeGuard, NamespaceResourceScope, Resource};
+use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use crate::cluster::context::Context;
@@ -38,6 +43,49 @@ pub(super) async fn read(
     match records.transpose() {
         Ok(records) => sites.records = records,
         Err(error) => sites.error = Some(error),
+    }
+    if let Some(records) = &sites.records {
+        // Boxed: the future is large.
+        let listed = Box::pin(objects(ctx, key, &spec.site, records)).await;
+        sites.objects = listed
+            .inspect_err(|error| tracing::warn!(%error, "cannot list the users and schedules"))
+            .ok();
+    }
+}
+
+/// Lists this site's CrdbUsers and schedules, and caches the coordinator's for their controllers.
+async fn objects(
+    ctx: &Context,
+    key: &ClusterKey,
+    site: &str,
+    records: &Records,
+) -> Result<SiteObjects, kube::Error> {
+    let (published, is_coordinator) =
+        (records.coordinator_objects(), records.shared.body.coordinator == site);
+    ctx.clusters.with(key, |state| state.coordinator_objects = published.cloned());
+    let schedules = list(ctx, &key.namespace).await?;
+    let users = if is_coordinator { list(ctx, &key.namespace).await? } else { Vec::new() };
+    let mut logins = published.map(SiteObjects::logins).unwrap_or_default();
+    ctx.clusters.with(key, |state| {
+        state.logins.retain(|user, digest| is_coordinator && logins.get(user) != Some(digest));
+        logins.extend(state.logins.clone());
+    });
+    Ok(SiteObjects::new(&key.name, &schedules, &users, &logins, &ctx.limits))
+}
+
+/// Lists the decodable objects of a kind whose CRD may be missing.
+async fn list<K>(ctx: &Context, namespace: &str) -> Result<Vec<K>, kube::Error>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+        + Clone
+        + Debug
+        + DeserializeOwned,
+{
+    let api = Api::<DeserializeGuard<K>>::namespaced(ctx.client.clone(), namespace);
+    match api.list(&ListParams::default()).await {
+        Ok(all) => Ok(all.into_iter().filter_map(|it| it.0.ok()).collect()),
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
+        Err(error) => Err(error),
     }
 }
 

@@ -265,8 +265,10 @@ impl Scenario {
         let schedule: CrdbBackupSchedule = from_value(self.schedule.clone())?;
         let (cluster, mut backups) = (from_value(self.cluster.clone())?, self.backups.clone());
         backups.push(from_value(self.backup.clone())?);
-        let (observed, limits) =
-            (ScheduleObserved { cluster, backups, now: self.now }, self.limits);
+        let (observed, limits) = (
+            ScheduleObserved { cluster, backups, coordinator_objects: None, now: self.now },
+            self.limits,
+        );
         let mut planner = SchedulePlanner::new(&schedule, &observed, &limits);
         let mut text = self.interval(&mut planner, word, keys);
         text += &self.list(&mut planner, keys)?;

@@ -110,6 +110,13 @@ pub(super) fn plan_removals(
     plan.findings.extend(findings.into_iter().next());
 }
 
+/// Returns the write that gives up the restore of a removed site, which keeps all sites closed.
+pub(super) fn give_up_restore(records: &Records) -> Option<RecordWrite> {
+    let (site, stored) = records.sites.iter().find(|(_, it)| it.removed && it.body.is_restoring)?;
+    let body = SiteRecord { is_restoring: false, ..stored.body.clone() };
+    Some(RecordWrite { record: stored.replaced(site, &body), requires_health: false })
+}
+
 /// Whether the spec introduces a site with its CAs from before the removal, as a reverted manifest
 /// does. An issuer that other sites share is not revoked.
 fn has_only_revoked_cas(site: &str, observed: &Observed, records: &Records) -> bool {
@@ -129,8 +136,8 @@ fn tombstone(site: &str, removed: bool, observed: &Observed, records: &Records) 
         let bundles = trusted.map(|it| &it.introduced).into_iter().chain(records.bundles.get(site));
         retired.extend(bundles.flat_map(|it| fingerprints(&it.certificates)));
     }
-    let body =
-        SiteRecord { retired, regions: stored.body.regions.clone(), ..SiteRecord::default() };
+    let SiteRecord { regions, is_restoring, .. } = stored.body.clone();
+    let body = SiteRecord { retired, regions, is_restoring, ..SiteRecord::default() };
     let record = RawRecord { removed, ..stored.replaced(site, &body) };
     RecordWrite { record, requires_health: false }
 }

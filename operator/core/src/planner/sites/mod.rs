@@ -203,6 +203,11 @@ pub(super) fn finish(
         plan.sites.writes.push(RecordWrite { record, requires_health: false });
     }
     coordinator::plan_removals(desired, spec, observed, records, &mut plan.sites);
+    if !plan.sites.is_follower && desired.spec.restore.is_none() {
+        plan.sites.writes.extend(coordinator::give_up_restore(records));
+    }
+    plan.sites.is_restore_orphaned = (own.is_restoring && !plan.restore.is_pending)
+        || records.sites.values().any(|it| it.removed && it.body.is_restoring);
     let shared = coordinator::claim(spec, observed, records, &mut plan.sites)
         .or_else(|| lease::next_write(desired, observed, records, plan, limits));
     plan.sites.writes.extend(shared.filter(|_| renewal.is_none()));

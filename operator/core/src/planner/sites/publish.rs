@@ -32,6 +32,7 @@ pub(super) fn own_record(
         status.operation.as_ref().map(|it| format!("{} {}", it.type_.as_str(), it.slot));
     let maintenance = plan.drained.first().map(|id| format!("maintenance of n{id}"));
     let decommission = plan.decommissions.first().map(|it| format!("decommission {}", it.name()));
+    let objects = observed.sites.objects.as_ref().or(stored.objects.as_ref());
     SiteRecord {
         operator_version: format!("v{}", env!("CARGO_PKG_VERSION")),
         object_uid: desired.owner.uid.clone(),
@@ -56,6 +57,7 @@ pub(super) fn own_record(
         is_stopping: desired.spec.power == Power::Stopped,
         is_restoring: plan.restore.is_pending || (stored.is_restoring && is_rebuilt),
         release: releases::record(desired, plan, &stored.release),
+        objects: objects.filter(|_| !plan.sites.is_follower).cloned(),
     }
 }
 
@@ -78,7 +80,16 @@ pub(super) fn disagreements(
         let fields = Vec::from_iter(fields.map(|(field, _)| field.as_str())).join(", ");
         (!fields.is_empty()).then(|| format!("the spec of site {name} differs in {fields}"))
     });
-    texts.map(|text| (Reason::SpecDiffers, text)).collect()
+    texts.chain(missing_schedule(observed)).map(|text| (Reason::SpecDiffers, text)).collect()
+}
+
+/// Describes a schedule that would end unnoticed if this site succeeded a lost coordinator.
+fn missing_schedule(observed: &Observed) -> Option<String> {
+    let (own, records) = (observed.sites.objects.as_ref()?, observed.sites.records.as_ref()?);
+    let mut names = records.coordinator_objects()?.schedules.keys();
+    let name = names.find(|name| !own.schedules.contains_key(*name))?;
+    (records.shared.body.coordinator != observed.sites.scope.site)
+        .then(|| format!("the coordinator has the CrdbBackupSchedule {name}: apply it here too"))
 }
 
 /// Describes removed sites that are still trusted, and listed ones that cannot be.

@@ -149,6 +149,26 @@ fn a_rebuilt_site_neither_initializes_nor_restores() {
 }
 
 #[test]
+fn the_removal_of_the_restoring_site_does_not_open_the_database() {
+    let mut world = World::new(0);
+    let body = json!({"format": 1, "content": {"isRestoring": true}}).to_string();
+    let record = RawRecord { site: "lost".to_owned(), revision: 1, removed: false, body };
+    world.records.insert(record.site.clone(), (record, 0));
+    let mut sites = json!(object("us", &json!({})).spec.multi_cluster.unwrap().sites);
+    sites.as_array_mut().unwrap().push(json!({"name": "lost", "state": "Removed"}));
+    let restore = json!({"storage": {"url": "s3://b"}});
+    world.edit_all(&json!({"multiCluster": {"sites": sites}, "restore": restore}));
+    world.run(60);
+    assert!(world.records["lost"].0.removed);
+    for site in &world.sites {
+        assert!(site.plan.sites.is_closed && condition(site, READY).starts_with("RestoreFailed"));
+    }
+    world.edit_all(&json!({"multiCluster": {"sites": sites}}));
+    world.run(60);
+    assert!(world.sites.iter().all(|site| !site.plan.sites.is_closed));
+}
+
+#[test]
 fn a_spec_that_does_not_fit_the_nodes_changes_nothing() {
     for (sites, message) in [
         (json!({"clusterID": "other"}), "belong to cluster id, not other"),
