@@ -5,7 +5,7 @@
 use std::process::ExitCode;
 
 use crdb_api::v1alpha1::{ChainStatus, CrdbBackupScheduleStatus, JobStatus};
-use crdb_api::{CrdbBackup, CrdbBackupSchedule, conditions};
+use crdb_api::{CrdbBackup, CrdbBackupSchedule, CrdbCluster, conditions};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
@@ -14,8 +14,8 @@ use super::follow::request_failed;
 use crate::client::connect;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
-use crate::output::{ListFlags, Output, note, print};
-use crate::style;
+use crate::output::{ListFlags, Output, note, print, warn};
+use crate::{staleness, style};
 
 const HEADER: [&str; 7] = ["NAME", "CLUSTER", "STATE", "TYPE", "AS OF", "SIZE", "CHAIN"];
 
@@ -23,6 +23,13 @@ const HEADER: [&str; 7] = ["NAME", "CLUSTER", "STATE", "TYPE", "AS OF", "SIZE", 
 pub(crate) async fn list(global: &GlobalFlags, flags: &ListFlags) -> Result<ExitCode, Failure> {
     let (client, namespace) = connect(global).await?;
     let is_asked = |cluster: &String| global.cluster.as_ref().is_none_or(|name| name == cluster);
+    // A user may have the right to list only the backups.
+    let clusters = Api::<CrdbCluster>::namespaced(client.clone(), &namespace);
+    let clusters =
+        clusters.list(&ListParams::default()).await.map(|it| it.items).unwrap_or_default();
+    for cluster in clusters.iter().filter(|it| is_asked(&it.name_any())) {
+        staleness::warning(&client, cluster).await.iter().for_each(|text| warn(text));
+    }
     let (all, failed) = (ListParams::default(), |error| request_failed("read the backups", &error));
     let api = Api::<CrdbBackup>::namespaced(client.clone(), &namespace);
     let mut backups = api.list(&all).await.map_err(failed)?.items;

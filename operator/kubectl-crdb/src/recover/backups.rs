@@ -33,12 +33,13 @@ async fn try_suspend(handle: &ClusterHandle) -> Result<(), kube::Error> {
     let params =
         PatchParams { field_manager: Some(PLUGIN_MANAGER.to_owned()), ..PatchParams::default() };
     let patch = |suspend: bool| json!({"spec": {"suspend": suspend}});
+    let place = if handle.cluster.spec.multi_cluster.is_some() { " at every site" } else { "" };
     for schedule in schedules.list(&all).await?.iter().filter(|it| it.spec.cluster == cluster) {
         let name = schedule.name_any();
         schedules.patch(&name, &params, &Patch::Merge(patch(true))).await?;
         note(&format!(
             "schedule {name} is suspended, so that the recovered state does not become the newest \
-             backup. Once you have restored what is missing, resume it:\n  \
+             backup. Once you have restored what is missing, resume it{place}:\n  \
              kubectl -n {namespace} patch crdbbackupschedule {name} --type=merge -p '{}'",
             patch(false)
         ));

@@ -11,6 +11,7 @@ use crdb_api::{CrdbCluster, CrdbClusterStatus, conditions, keys, names};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
 use kube::api::{ListParams, PostParams};
 use kube::{Api, ResourceExt as _};
+use tokio::time::Instant;
 
 use super::entry::{self, EntryFlags};
 use super::specs;
@@ -20,7 +21,7 @@ use crate::contexts::{self, Context, SitesChangeFlags, at_site};
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
 use crate::output::note;
-use crate::progress::Progress;
+use crate::progress::{self, Progress};
 use crate::site_status::{self, declared, site_of};
 use crate::{client, edit, logs, staleness};
 
@@ -146,13 +147,23 @@ async fn introduce(
     for new in target.iter_mut().filter(|_| existing.is_none()) {
         new.cluster = Box::pin(create(new, false)).await?;
     }
+    let started = Instant::now();
     let issued = contexts::watch(&mut target, flags, |it, _| ca_progress(it)).await;
     issued
         .map_err(|it| it.hint("the other sites are unchanged; run the same command to continue"))?;
     let all = snapshot(&handles, &target);
     contexts::send(&mut target, flags, |it| exchange(it, &all)).await?;
     contexts::send(&mut handles, flags, |it| exchange(it, &all)).await?;
-    contexts::finish(&mut target, flags, join_progress).await
+    let joining = Box::pin(async {
+        let code = contexts::finish(&mut target, flags, join_progress).await?;
+        if flags.wait {
+            contexts::watch(&mut handles, flags, |it, _| admission_progress(it, name)).await?;
+        }
+        Ok(code)
+    });
+    let Some(limit) = flags.timeout else { return joining.await };
+    let joined = tokio::time::timeout(limit.saturating_sub(started.elapsed()), joining).await;
+    joined.unwrap_or_else(|_| Err(progress::timed_out(limit)))
 }
 
 /// Checks that a removed site has left no store or CA, which the new object would adopt.
@@ -312,6 +323,16 @@ fn ca_progress(cluster: &CrdbCluster) -> Progress {
     }
     let valid = site_status::condition(cluster, conditions::CERTIFICATES_VALID);
     Progress::waiting(valid.map_or("waiting for its CA", |it| &it.message))
+}
+
+/// Follows another site until it reports the new one, so that the next command finds it there.
+fn admission_progress(cluster: &CrdbCluster, name: &str) -> Progress {
+    let row = site_status::row(cluster, name).filter(|it| it.phase == SitePhase::Active);
+    if row.and_then(|it| it.link.as_ref()).is_some_and(|it| it.failed_stage.is_none()) {
+        return Progress::done(&format!("site {name} has joined"));
+    }
+    let connected = site_status::condition(cluster, conditions::SITES_CONNECTED);
+    Progress::waiting(connected.map_or("waiting for the operator", |it| &it.message))
 }
 
 fn join_progress(cluster: &CrdbCluster, status: &CrdbClusterStatus) -> Progress {

@@ -1,8 +1,9 @@
 //! `kubectl crdb site coordinator`: hands the coordinator's work to another site.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use crdb_api::v1alpha1::CrdbBackupScheduleSpec;
 use crdb_api::{CrdbBackupSchedule, CrdbCluster, CrdbUser, conditions};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
@@ -83,30 +84,57 @@ pub(super) async fn check_duties(handles: &[ClusterHandle], name: &str) -> Resul
         ));
         return Ok(());
     };
-    let missing = Vec::from_iter(&duties(current).await? - &duties(next).await?);
-    if missing.is_empty() {
+    let differences = Duties::read(next).await?.differences(&Duties::read(current).await?);
+    if differences.is_empty() {
         return Ok(());
     }
-    Err(Failure::refused(format!("site {name} lacks {}", missing.join(", ")))
-        .hint("apply them there first: only those of the coordinator take effect"))
+    Err(Failure::refused(format!("at site {name}, {}", differences.join("; ")))
+        .hint("apply the same ones there first: only those of the coordinator take effect"))
 }
 
-/// Lists the schedules and users of a site.
-async fn duties(site: &ClusterHandle) -> Result<BTreeSet<String>, Failure> {
-    let (name, all) = (site.cluster.name_any(), ListParams::default());
-    let failed = |error| Failure::request("list the schedules and users", &error);
-    let schedules = Api::<CrdbBackupSchedule>::namespaced(site.client.clone(), &site.namespace);
-    let schedules = schedules
-        .list(&all)
-        .await
-        .map_err(failed)?
-        .into_iter()
-        .filter(|it| it.spec.cluster == name);
-    let users = Api::<CrdbUser>::namespaced(site.client.clone(), &site.namespace);
-    let users =
-        users.list(&all).await.map_err(failed)?.into_iter().filter(|it| it.spec.cluster == name);
-    let schedules = schedules.map(|it| format!("CrdbBackupSchedule {}", it.name_any()));
-    Ok(schedules.chain(users.map(|it| format!("CrdbUser {}", it.name_any()))).collect())
+/// The schedules and users of a site.
+struct Duties {
+    /// The spec of each schedule, with only the times of its drill.
+    schedules: BTreeMap<String, (CrdbBackupScheduleSpec, Option<String>)>,
+    /// Whether each user is Ready. For that, the operators have compared the passwords too.
+    users: BTreeMap<String, bool>,
+}
+
+impl Duties {
+    async fn read(site: &ClusterHandle) -> Result<Duties, Failure> {
+        let (name, all) = (site.cluster.name_any(), ListParams::default());
+        let failed = |error| Failure::request("list the schedules and users", &error);
+        let schedules = Api::<CrdbBackupSchedule>::namespaced(site.client.clone(), &site.namespace);
+        let schedules = schedules.list(&all).await.map_err(failed)?.into_iter();
+        let schedules = schedules.filter(|it| it.spec.cluster == name).map(|mut it| {
+            let drills = it.spec.drill.take().and_then(|drill| drill.schedule);
+            (it.name_any(), (it.spec, drills))
+        });
+        let users = Api::<CrdbUser>::namespaced(site.client.clone(), &site.namespace);
+        let users = users.list(&all).await.map_err(failed)?.into_iter();
+        let users = users.filter(|it| it.spec.cluster == name).map(|it| {
+            (
+                it.name_any(),
+                conditions::is_true(&it.status.unwrap_or_default().conditions, conditions::READY),
+            )
+        });
+        Ok(Duties { schedules: schedules.collect(), users: users.collect() })
+    }
+
+    /// Describes the objects of the `current` coordinator that a handover would end or change.
+    fn differences(&self, current: &Duties) -> Vec<String> {
+        let schedules =
+            current.schedules.iter().filter_map(|(name, spec)| match self.schedules.get(name) {
+                None => Some(format!("CrdbBackupSchedule {name} is missing")),
+                Some(own) => (own != spec).then(|| format!("CrdbBackupSchedule {name} differs")),
+            });
+        let users =
+            current.users.iter().filter_map(|(name, is_ready)| match self.users.get(name) {
+                None => Some(format!("CrdbUser {name} is missing")),
+                Some(own) => (*is_ready && !own).then(|| format!("CrdbUser {name} is not Ready")),
+            });
+        schedules.chain(users).collect()
+    }
 }
 
 pub(super) fn plan(cluster: &CrdbCluster, name: &str) -> Result<Change, Failure> {
@@ -125,4 +153,29 @@ pub(super) fn progress(cluster: &CrdbCluster, name: &str) -> Progress {
     }
     let sync = site_status::condition(cluster, conditions::SITES_IN_SYNC);
     Progress::waiting(sync.map_or("waiting for the operator", |it| &it.message))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_handover_must_not_change_a_retention_or_a_password() {
+        let duties = |retention: u32, is_ready| {
+            let spec = json!({
+                "cluster": "prod", "schedule": "@daily", "storage": {"url": "s3://b"},
+                "retentionSeconds": retention,
+            });
+            let schedules =
+                [("a".to_owned(), (serde_json::from_value(spec).unwrap(), None))].into();
+            Duties { schedules, users: [("b".to_owned(), is_ready)].into() }
+        };
+        assert!(duties(90, false).differences(&duties(90, false)).is_empty());
+        assert_eq!(
+            duties(7, false).differences(&duties(90, true)),
+            ["CrdbBackupSchedule a differs", "CrdbUser b is not Ready"]
+        );
+    }
 }

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::{LinkStage, MultiClusterStatus, SiteStatus};
+use crdb_api::{CrdbCluster, conditions};
 
 use crate::failure::Failure;
 use crate::flags::{GlobalFlags, PrintFlags};
@@ -19,6 +19,13 @@ const WIDE_HEADER: [&str; 4] = ["NODES", "OPERATOR", "HEARTBEAT", "CIDRS"];
 pub(crate) async fn run(global: &GlobalFlags, printing: &PrintFlags) -> Result<ExitCode, Failure> {
     let handle = cluster::find(global, None).await?;
     site_status::declared(&handle.cluster)?;
+    for type_ in [conditions::SITES_CONNECTED, conditions::SITES_IN_SYNC] {
+        if let Some(it) =
+            site_status::condition(&handle.cluster, type_).filter(|it| it.status != "True")
+        {
+            output::warn(&format!("{}: {}", it.reason, it.message));
+        }
+    }
     print_cluster(&handle, printing.watch, |cluster| text(cluster, printing)).await
 }
 
@@ -44,6 +51,7 @@ fn text(cluster: &CrdbCluster, printing: &PrintFlags) -> Result<String, Failure>
 fn cells(cluster: &CrdbCluster, status: &MultiClusterStatus, site: &SiteStatus) -> [String; 12] {
     let link = match site.link.as_ref().map(|it| it.failed_stage.map(LinkStage::as_str)) {
         _ if site.name == site_status::site_of(cluster) => "local".to_owned(),
+        _ if site.stopped => "stopped".to_owned(),
         Some(Some(stage)) => format!("failed:{stage}"),
         Some(None) => "ok".to_owned(),
         None => String::new(),
