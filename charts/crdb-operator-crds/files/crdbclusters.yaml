@@ -1997,6 +1997,9 @@ spec:
                           items:
                             type: string
                           type: array
+                        stopped:
+                          description: Whether it has asked for a stop, and has no live node.
+                          type: boolean
                         versions:
                           description: The versions of its nodes.
                           items:
@@ -2007,6 +2010,9 @@ spec:
                       - phase
                       type: object
                     type: array
+                  stopDeferred:
+                    description: Whether spec.power asks for a stop of this site alone, which waits for the disruption lease and for every range to have a quorum without it.
+                    type: boolean
                 type: object
               nodeRows:
                 description: The status of each node that the database knows, including decommissioned ones. At most 100 entries.

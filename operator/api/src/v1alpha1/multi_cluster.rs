@@ -113,6 +113,10 @@ pub struct MultiClusterStatus {
     /// restores the database.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub closed: bool,
+    /// Whether spec.power asks for a stop of this site alone, which waits for the disruption lease
+    /// and for every range to have a quorum without it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stop_deferred: bool,
     /// Each site of the spec or of the database, including this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sites: Vec<SiteStatus>,

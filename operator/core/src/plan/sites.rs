@@ -32,6 +32,8 @@ pub struct SitesPlan {
     pub removal: Option<RemovalStep>,
     /// The reasons why the sites are not as declared, the most urgent first.
     pub(crate) findings: Vec<(Reason, String)>,
+    /// Whether the stop is of this site alone, and so needs the lease and a check of the quorums.
+    pub(crate) is_stop_deferred: bool,
     /// The reason why `spec.power` does not stop this site yet.
     pub(crate) stop_blocker: Option<(Reason, String)>,
 }

@@ -28,19 +28,7 @@ impl StatusInputs<'_> {
         if self.desired.spec.reconcile == Reconcile::Paused {
             return update(State::False, Reason::Idle, "spec.reconcile is Paused".to_owned());
         }
-        if self.plan.power.is_off {
-            let (state, reason, text) = match self.plan.power.status.as_ref().map(|it| it.state) {
-                Some(PowerState::Draining) => {
-                    (State::True, Reason::Stopping, "ending all sessions")
-                }
-                Some(PowerState::Stopping) => (State::True, Reason::Stopping, "stopping all pods"),
-                Some(PowerState::Stopped) => {
-                    (State::False, Reason::Stopped, "spec.power is Stopped")
-                }
-                Some(PowerState::Running) | None => {
-                    (State::True, Reason::Restarting, "starting all pods")
-                }
-            };
+        if let Some((state, reason, text)) = self.power_change() {
             return update(state, reason, text.to_owned());
         }
         if let Step::ReplacePod { slot, .. } = self.step() {
@@ -93,6 +81,21 @@ impl StatusInputs<'_> {
         self.idle(ready, wanted)
     }
 
+    /// Describes a stop or a start, or the reason why a site does not stop.
+    fn power_change(&self) -> Option<(State, Reason, &str)> {
+        if let Some((reason, text)) = &self.plan.sites.stop_blocker {
+            return Some((State::from(*reason == Reason::StopPending), *reason, text));
+        }
+        self.plan.power.is_off.then(|| match self.plan.power.status.as_ref().map(|it| it.state) {
+            Some(PowerState::Draining) => (State::True, Reason::Stopping, "ending all sessions"),
+            Some(PowerState::Stopping) => (State::True, Reason::Stopping, "stopping all pods"),
+            Some(PowerState::Stopped) => (State::False, Reason::Stopped, "spec.power is Stopped"),
+            Some(PowerState::Running) | None => {
+                (State::True, Reason::Restarting, "starting all pods")
+            }
+        })
+    }
+
     /// Describes the slots whose nodes have not joined, by the state of the first.
     fn joining(&self) -> Option<String> {
         let slots = self.plan.slots.iter().map(|planned| &planned.slot);
@@ -131,9 +134,6 @@ impl StatusInputs<'_> {
     /// Computes the Progressing condition when the operator has no step under way.
     fn idle(&self, ready: u32, wanted: u32) -> ConditionUpdate {
         let update = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
-        if let Some((reason, text)) = &self.plan.sites.stop_blocker {
-            return update(State::from(*reason == Reason::StopPending), *reason, text.clone());
-        }
         if let Some(text) = &self.plan.pending_drain {
             return update(State::True, Reason::DrainPending, text.clone());
         }

@@ -47,6 +47,7 @@ impl StatusInputs<'_> {
         status.ca_bundle = own_bundle(self.desired, self.observed).to_string();
         if self.plan.halt.is_none() {
             status.closed = self.plan.sites.is_closed;
+            status.stop_deferred = self.plan.sites.is_stop_deferred;
         }
         Some(status)
     }

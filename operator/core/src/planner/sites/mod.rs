@@ -14,6 +14,7 @@ mod lease;
 mod probes;
 mod publish;
 pub(super) mod releases;
+mod stop;
 
 use crdb_api::v1alpha1::{
     CrdbClusterStatus, Membership, MultiCluster, Power, PowerState, SitePhase,
@@ -22,9 +23,8 @@ use crdb_settings::Version;
 
 pub use self::probes::{ProbeTarget, probe_targets};
 use crate::Limits;
-use crate::observed::{ClusterView, Observed};
+use crate::observed::Observed;
 use crate::plan::{Halt, HaltReason, Plan, RecordWrite};
-use crate::reason::Reason;
 use crate::sites::SiteIdentity;
 use crate::validate::Desired;
 
@@ -130,7 +130,7 @@ pub(super) fn prepare(
     };
     let is_running = status.power.as_ref().is_none_or(|it| it.state == PowerState::Running);
     if desired.spec.power == Power::Stopped && is_running {
-        plan.sites.stop_blocker = stop_blocker(observed, limits, plan);
+        plan.sites.stop_blocker = stop::blocker(status, observed, limits, &mut plan.sites);
     }
 }
 
@@ -142,32 +142,6 @@ fn node_site(spec: &MultiCluster, observed: &Observed, initialized: bool) -> Opt
         Some(view) if initialized && !is_verified && !has_begun => view.site.clone(),
         _ => wanted,
     }
-}
-
-/// Returns the reason why a site that is asked to stop must keep running.
-fn stop_blocker(observed: &Observed, limits: &Limits, plan: &mut Plan) -> Option<(Reason, String)> {
-    let own =
-        observed.sites.records.as_ref().and_then(|it| it.sites.get(&observed.sites.scope.site));
-    let all_stop = own.is_some_and(|it| it.body.is_stopping)
-        && coordinator::voters(observed).all(|(_, record)| record.is_stopping);
-    // The sites that stop first take the records with them.
-    let is_down = observed.view().is_none_or(ClusterView::is_outage)
-        && !observed.slots.keys().any(|slot| observed.pod(slot).is_some_and(|pod| pod.ready));
-    // A recovery of the system ranges begins with a stop.
-    let is_broken =
-        observed.sites.records.is_none() && observed.unavailable_for >= limits.site_silence();
-    if plan.sites.remote_members == 0 || all_stop || is_down || is_broken {
-        return None;
-    }
-    let until = match &observed.sites.stop_check {
-        Some(Ok(())) => plan.sites.request_lease("stop the site".to_owned())?,
-        Some(Err(effect)) => {
-            let text = format!("this site is not stopped unless all sites ask for it. {effect}");
-            return Some((Reason::StopRefused, text));
-        }
-        None => "the database has predicted the effect".to_owned(),
-    };
-    Some((Reason::StopPending, format!("this site is not stopped until {until}")))
 }
 
 /// Returns a region of the topology for which a restore has to wait.

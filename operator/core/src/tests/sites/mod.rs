@@ -104,6 +104,33 @@ fn a_stop_that_costs_a_quorum_needs_all_sites_and_drains_only_local_nodes() {
 }
 
 #[test]
+fn an_outage_allows_a_new_stop_but_not_one_that_was_refused() {
+    let (stop, limits) = (json!({"power": "Stopped"}), Limits::default());
+    let desired = validate(&object("eu", &stop)).unwrap();
+    for (before, stops) in [(json!({}), true), (stop, false)] {
+        let mut world = World::new(0);
+        world.sites[1].patch = before;
+        world.run(60);
+        let mut observed = world.observe(1);
+        (observed.sites.records, observed.unavailable_for) = (None, limits.site_expiry);
+        let plan = plan(&desired, &world.sites[1].status, &observed, "fresh", &limits);
+        assert_eq!((plan.power.is_off, plan.sites.is_stop_deferred), (stops, !stops));
+    }
+}
+
+#[test]
+fn a_restart_neither_hides_nor_lifts_the_refusal_of_a_stop() {
+    for seed in 0..10 {
+        let mut world = World::new(seed);
+        world.sites[1].patch = json!({"power": "Stopped", "upgrade": {"restartRequest": "1"}});
+        world.run(200);
+        let site = &world.sites[1];
+        assert_eq!(site.started.len(), 1, "seed {seed}");
+        assert!(condition(site, PROGRESSING).starts_with("StopRefused"), "seed {seed}");
+    }
+}
+
+#[test]
 fn only_the_site_that_all_name_writes_shared_state() {
     let mut world = World::new(0);
     let patch = |site| json!({"multiCluster": {"coordinator": site}, "databases": [{"name": "shop", "create": true}]});
