@@ -49,7 +49,10 @@ const BESIDE: &[(&str, &[&str])] = &[
         ],
     ),
     ("crdb-api", &[]),
-    ("crdb-operator-core", &["crdb-api", "crdb-balancer", "crdb-settings", "crdb-tls"]),
+    (
+        "crdb-operator-core",
+        &["crdb-api", "crdb-auth", "crdb-balancer", "crdb-settings", "crdb-tls"],
+    ),
     (
         "crdb-operator",
         &[
