@@ -41,6 +41,13 @@ impl CrdbCluster {
         self.spec.deletion_protection && release.is_none_or(|value| value != "true")
     }
 
+    /// Whether `spec.power` is Stopped, unless this is a site that goes on serving because its stop
+    /// is deferred.
+    pub fn is_powered_off(&self) -> bool {
+        let mut sites = self.status.iter().flat_map(|status| &status.multi_cluster);
+        self.spec.power == v1alpha1::Power::Stopped && !sites.any(|it| it.stop_deferred)
+    }
+
     /// Whether the cluster starts from a backup that is not restored yet.
     pub fn awaits_restore(&self) -> bool {
         let restore = self.status.as_ref().and_then(|status| status.restore.as_ref());

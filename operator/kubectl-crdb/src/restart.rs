@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use crdb_api::v1alpha1::{Power, Reconcile};
+use crdb_api::v1alpha1::Reconcile;
 use crdb_api::{CrdbCluster, conditions};
 use kube::ResourceExt as _;
 
@@ -35,7 +35,7 @@ pub(crate) async fn run(
 
 fn plan(cluster: &CrdbCluster, request: &str) -> Result<Change, Failure> {
     let name = cluster.name_any();
-    if cluster.spec.power == Power::Stopped {
+    if cluster.is_powered_off() {
         return Err(Failure::refused(format!("{name} is stopped"))
             .hint("start it with 'kubectl crdb start'"));
     }
@@ -54,7 +54,7 @@ fn restart_progress(cluster: &CrdbCluster, generation: Option<i64>) -> Progress 
         return Progress { lines: vec!["waiting for the operator".to_owned()], result: None };
     };
     // Progressing may also be False while nodes are left that the operator must not restart.
-    if cluster.spec.power == Power::Stopped {
+    if cluster.is_powered_off() {
         return Progress::failed(Failure::new("the cluster was stopped while this command waited"));
     }
     if cluster.spec.reconcile == Reconcile::Paused {

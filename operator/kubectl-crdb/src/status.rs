@@ -259,7 +259,11 @@ fn next_steps(
         format!("kubectl crdb {command} -n {namespace} -c {name}   ({effect})")
     };
     if spec.power == Power::Stopped {
-        steps.push(plugin("start", "start the nodes again"));
+        let effect = match reason("Progressing") {
+            Some("StopRefused" | "StopPending") => "withdraw the stop",
+            _ => "start the nodes again",
+        };
+        steps.push(plugin("start", effect));
         return steps;
     }
     match reason("StorageReady") {

@@ -10,7 +10,7 @@
 //! followed further, and becomes Succeeded if the database says so after all.
 
 use crdb_api::v1alpha1::{
-    BackupInfo, CrdbBackup, CrdbCluster, CrdbRestore, JobPhase, JobStatus, Power, Reconcile,
+    BackupInfo, CrdbBackup, CrdbCluster, CrdbRestore, JobPhase, JobStatus, Reconcile,
 };
 use crdb_api::{conditions, names};
 use crdb_settings::Version;
@@ -184,7 +184,7 @@ pub(super) fn usable_cluster<'a>(
 
 /// Fails for a cluster that is stopped.
 fn check_power(cluster: Option<&CrdbCluster>) -> Result<(), Problem> {
-    let Some(stopped) = cluster.filter(|it| it.spec.power == Power::Stopped) else { return Ok(()) };
+    let Some(stopped) = cluster.filter(|it| it.is_powered_off()) else { return Ok(()) };
     let name = stopped.metadata.name.as_deref().unwrap_or_default();
     let text = format!("cluster {name} is Stopped; 'kubectl crdb start' starts it");
     Err(Reason::ClusterStopped.with(text))

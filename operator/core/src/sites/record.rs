@@ -137,7 +137,7 @@ pub struct SiteRecord {
     pub operation: Option<String>,
     /// Whether its spec asks for a stop.
     pub is_stopping: bool,
-    /// Whether it has yet to see that all sites ask for that.
+    /// Whether that stop waits for the lease or for the requests of all sites.
     pub is_stop_deferred: bool,
     /// Whether it has yet to restore the backup from which the database starts.
     pub is_restoring: bool,

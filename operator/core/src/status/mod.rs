@@ -513,7 +513,10 @@ fn available(initialized: bool, observed: &Observed, limits: &Limits) -> Conditi
             let ranges = view.ranges.unwrap_or_default();
             // A range whose leaseholder died still has quorum, and gets a new leaseholder in
             // seconds.
-            if !view.is_outage() && observed.unavailable_for < limits.lease_failover {
+            // Probes of a lost site slow the reconciles down, so its downtime counts too.
+            let downtimes = view.remote.iter().map(|node| node.downtime);
+            let duration = downtimes.fold(observed.unavailable_for, Duration::max);
+            if !view.is_outage() && duration < limits.lease_failover {
                 let text = format!("{ready} nodes serve SQL; some ranges are acquiring new leases");
                 return update(State::True, Reason::QuorumHealthy, text);
             }

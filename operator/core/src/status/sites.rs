@@ -47,7 +47,7 @@ impl StatusInputs<'_> {
         status.ca_bundle = own_bundle(self.desired, self.observed).to_string();
         if self.plan.halt.is_none() {
             status.closed = self.plan.sites.is_closed;
-            status.stop_deferred = self.plan.sites.is_stop_deferred;
+            status.stop_deferred = self.plan.sites.is_stop_deferred && !self.plan.power.is_off;
         }
         Some(status)
     }
@@ -80,7 +80,7 @@ impl StatusInputs<'_> {
             },
             heartbeat_time: (!body.operator_version.is_empty())
                 .then(|| time_of(observed.now - age)),
-            stopped: body.is_stopping && row.live_nodes == 0,
+            stopped: body.is_stopping && !body.is_stop_deferred && row.live_nodes == 0,
             regions: Vec::from_iter(body.regions),
             versions: Vec::from_iter(body.release.versions),
             operator_version: body.operator_version,

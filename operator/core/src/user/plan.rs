@@ -2,7 +2,7 @@
 
 use crdb_api::conditions;
 use crdb_api::keys::FINALIZER_USER;
-use crdb_api::v1alpha1::{CrdbCluster, CrdbUser, Power, Reconcile, UserDeletionPolicy};
+use crdb_api::v1alpha1::{CrdbCluster, CrdbUser, Reconcile, UserDeletionPolicy};
 
 use super::access::Access;
 use super::credential::{self, Credential, Login};
@@ -247,7 +247,7 @@ fn obstacle(cluster: &CrdbCluster) -> Option<Problem> {
         let text = format!("spec.reconcile of cluster {name} is Paused");
         return Some(Reason::ClusterPaused.with(text));
     }
-    if cluster.spec.power == Power::Stopped {
+    if cluster.is_powered_off() {
         return Some(Reason::ClusterStopped.with(format!("cluster {name} is Stopped")));
     }
     if cluster.awaits_restore() {

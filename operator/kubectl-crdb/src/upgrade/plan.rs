@@ -2,7 +2,7 @@
 
 use clap::Args;
 use crdb_api::CrdbCluster;
-use crdb_api::v1alpha1::{Power, Release, UpgradePhase, UpgradeStatus};
+use crdb_api::v1alpha1::{Release, UpgradePhase, UpgradeStatus};
 use kube::ResourceExt as _;
 use serde_json::Value;
 
@@ -119,7 +119,7 @@ pub(super) fn start(
         ))
         .hint("move the data to a pool with volumes, or create a new cluster"));
     }
-    if cluster.spec.power == Power::Stopped {
+    if cluster.is_powered_off() {
         return Err(Failure::refused(format!("{name} is stopped"))
             .hint("start it first with 'kubectl crdb start'"));
     }

@@ -72,7 +72,7 @@ pub(super) fn check(desired: &Desired, observed: &Observed, plan: &Plan) -> Resu
     if spec.removes(&spec.site) || has_tombstone {
         let message = format!(
             "site {} is removed, so nothing is changed here. Once the other sites show it as \
-             Removed, delete this object, its volumes and the Secret of its CA",
+             Removed, delete this object, its volumes and its TLS Secrets",
             spec.site
         );
         return Err(Halt { reason: HaltReason::SiteRemoved, message });

@@ -55,7 +55,8 @@ pub(super) fn own_record(
         lease_request: plan.sites.lease_request.clone(),
         operation: operation.or(maintenance).or(decommission),
         is_stopping: desired.spec.power == Power::Stopped,
-        is_stop_deferred: plan.sites.is_stop_deferred || stop::was_deferred(status),
+        is_stop_deferred: !plan.power.is_off
+            && (plan.sites.is_stop_deferred || stop::was_deferred(status)),
         is_restoring: plan.restore.is_pending || (stored.is_restoring && is_rebuilt),
         release: releases::record(desired, plan, &stored.release),
         objects: objects.filter(|_| !plan.sites.is_follower).cloned(),
