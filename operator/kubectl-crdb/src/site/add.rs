@@ -166,7 +166,7 @@ async fn introduce(
     joined.unwrap_or_else(|_| Err(progress::timed_out(limit)))
 }
 
-/// Checks that a removed site has left no store or CA, which the new object would adopt.
+/// Checks that a removed site has left no store or certificate, which the new object would adopt.
 async fn check_leftovers(new: &ClusterHandle) -> Result<(), Failure> {
     let name = new.cluster.name_any();
     let failed = |error| Failure::request("look for leftovers of the removed site", &error);
@@ -175,8 +175,10 @@ async fn check_leftovers(new: &ClusterHandle) -> Result<(), Failure> {
     let claims = claims.list_metadata(&labels).await.map_err(failed)?;
     let mut left = Vec::from_iter(claims.iter().map(|it| format!("pvc/{}", it.name_any())));
     let secrets = Api::<Secret>::namespaced(new.client.clone(), &new.namespace);
-    let ca = secrets.get_metadata_opt(&names::ca_secret(&name)).await.map_err(failed)?;
-    left.extend(ca.map(|it| format!("secret/{}", it.name_any())));
+    for secret in [names::ca_secret, names::node_secret, names::root_secret] {
+        let found = secrets.get_metadata_opt(&secret(&name)).await.map_err(failed)?;
+        left.extend(found.map(|it| format!("secret/{}", it.name_any())));
+    }
     if left.is_empty() {
         return Ok(());
     }
@@ -299,7 +301,7 @@ fn check_name(
         return Err(Failure::refused(format!(
             "site {name} was removed, and its CA is never trusted again"
         ))
-        .hint("delete its object, its volumes and the Secret of its CA; then add it again"));
+        .hint("delete its object, its volumes and its TLS Secrets; then add it again"));
     }
     Ok(())
 }

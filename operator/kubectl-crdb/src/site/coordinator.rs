@@ -89,7 +89,7 @@ pub(super) async fn check_duties(handles: &[ClusterHandle], name: &str) -> Resul
         return Ok(());
     }
     Err(Failure::refused(format!("at site {name}, {}", differences.join("; ")))
-        .hint("apply the same ones there first: only those of the coordinator take effect"))
+        .hint("give both sites the same ones first: only those of the coordinator take effect"))
 }
 
 /// The schedules and users of a site.
@@ -121,7 +121,7 @@ impl Duties {
         Ok(Duties { schedules: schedules.collect(), users: users.collect() })
     }
 
-    /// Describes the objects of the `current` coordinator that a handover would end or change.
+    /// Describes the objects that a handover from `current` would end, change or bring back.
     fn differences(&self, current: &Duties) -> Vec<String> {
         let schedules =
             current.schedules.iter().filter_map(|(name, spec)| match self.schedules.get(name) {
@@ -133,7 +133,15 @@ impl Duties {
                 None => Some(format!("CrdbUser {name} is missing")),
                 Some(own) => (*is_ready && !own).then(|| format!("CrdbUser {name} is not Ready")),
             });
-        schedules.chain(users).collect()
+        // Such as a user that the coordinator has dropped.
+        let new_users = self.users.keys().filter(|it| !current.users.contains_key(*it));
+        let new_schedules = self.schedules.keys().filter(|it| !current.schedules.contains_key(*it));
+        let extra = new_users
+            .map(|it| ("CrdbUser", it))
+            .chain(new_schedules.map(|it| ("CrdbBackupSchedule", it)));
+        let extra =
+            extra.map(|(kind, name)| format!("{kind} {name} is unknown to the coordinator"));
+        schedules.chain(users).chain(extra).collect()
     }
 }
 
@@ -172,6 +180,11 @@ mod tests {
                 [("a".to_owned(), (serde_json::from_value(spec).unwrap(), None))].into();
             Duties { schedules, users: [("b".to_owned(), is_ready)].into() }
         };
+        let dropped = Duties { users: BTreeMap::new(), ..duties(90, true) };
+        assert_eq!(
+            duties(90, false).differences(&dropped),
+            ["CrdbUser b is unknown to the coordinator"]
+        );
         assert!(duties(90, false).differences(&duties(90, false)).is_empty());
         assert_eq!(
             duties(7, false).differences(&duties(90, true)),

@@ -87,7 +87,8 @@ pub(super) async fn run(global: &GlobalFlags, args: &RemoveArgs) -> Result<ExitC
     note(&format!(
         "If site {name} still has its object, turn off its deletionProtection, and run in its \
          context:\n  kubectl delete crdbcluster {object}\n\
-         Then delete its volume claims and the Secret {object}-tls-ca: they cannot be used again."
+         Its volume claims and the Secrets {object}-tls-* cannot be used again: label them \
+         crdb.dev/release=true, and delete them."
     ));
     Ok(code)
 }
