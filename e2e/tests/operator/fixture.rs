@@ -90,6 +90,8 @@ pub(crate) struct Fixture {
     pub(crate) limits: BTreeMap<&'static str, Duration>,
     /// Additional environment variables of the plugin.
     pub(crate) plugin_env: Vec<(&'static str, String)>,
+    /// The timeout of each wait for the operator.
+    pub(crate) timeout: Timeout,
     tasks: JoinSet<()>,
 }
 
@@ -120,6 +122,7 @@ impl Fixture {
         let selector = "crdb.dev/cluster!=daily-drill";
         tasks.spawn(kubelet::run(client.clone(), namespace.clone(), database.clone(), selector));
         Ok(Fixture {
+            timeout: Timeout::Short,
             client,
             namespace,
             database,
@@ -190,7 +193,7 @@ impl Fixture {
     pub(crate) async fn operator_exit(&mut self) -> Result<Option<i32>> {
         let operator = self.operator.as_mut().context("the operator was not started")?;
         let exited = async || operator.exited()?.context("the process is still running");
-        let status = Timeout::Short.poll("the operator exits").until_async(exited).await;
+        let status = self.timeout.poll("the operator exits").until_async(exited).await;
         Ok(status.with_context(|| self.report())?.code())
     }
 
@@ -200,7 +203,7 @@ impl Fixture {
         condition: &str,
         check: impl AsyncFnMut() -> Result<T>,
     ) -> Result<T> {
-        Timeout::Short.poll(condition).until_async(check).await.with_context(|| self.report())
+        self.timeout.poll(condition).until_async(check).await.with_context(|| self.report())
     }
 
     /// Returns the path of the operator's log.

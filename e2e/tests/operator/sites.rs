@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::conditions::{self, DEGRADED, READY, SITES_CONNECTED, SITES_IN_SYNC};
-use crdb_api::v1alpha1::{CrdbBackupSchedule, CrdbClusterStatus, SitePhase};
+use crdb_api::v1alpha1::{CrdbBackupSchedule, CrdbCluster, CrdbClusterStatus, CrdbUser, SitePhase};
 use crdb_proto::admin::Membership::{Decommissioned, Decommissioning};
+use crdb_testkit::Timeout;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt as _;
-use kube::api::EvictParams;
+use kube::api::{DeleteParams, EvictParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use crate::control_plane;
@@ -121,6 +122,8 @@ async fn restarts_and_evictions_take_turns_although_every_operator_crashes_every
 {
     let (mut sites, _) = Box::pin(three_sites("turns")).await?;
     try_join_all(sites.iter_mut().map(async |site| {
+        // One wait of the last site spans the turns of both others, with all their crashes.
+        site.timeout = Timeout::Long;
         let before = pod_uid(site).await?;
         site.kill_operator();
         let change = json!({"upgrade": {"restartRequest": "1"}, "tls": {"renewalRequest": "1"}});
@@ -167,6 +170,9 @@ async fn a_ca_rotates_across_sites_and_a_lost_site_goes_only_on_request() -> Res
     database.cut_off(POD);
     database.backdate_heartbeats(Duration::from_secs(3600));
     eu.wait_for_reason("prod", DEGRADED, "NodeDown").await?;
+    eu.wait_for_reason("prod", SITES_CONNECTED, "SiteUnreachable").await?;
+    let (_, listed) = eu.plugin(&["sites"]).await?;
+    assert!(listed.contains("SiteUnreachable"), "{listed}");
     let reverted = sites_patch(json!({"sites": entries}));
     entries[0] = json!({"name": "us", "state": "Removed"});
     let removal = sites_patch(json!({"coordinator": "eu", "sites": entries}));
@@ -189,6 +195,7 @@ async fn a_ca_rotates_across_sites_and_a_lost_site_goes_only_on_request() -> Res
         in_sync(&eu).await?.multi_cluster.and_then(|it| it.coordinator).as_deref(),
         Some("eu")
     );
+    Box::pin(leftovers_are_refused(&us)).await?;
     for site in [&eu, &ap] {
         site.change("prod", reverted.clone()).await?;
     }
@@ -197,6 +204,19 @@ async fn a_ca_rotates_across_sites_and_a_lost_site_goes_only_on_request() -> Res
     assert_eq!(database.membership_changes(), [(1, Decommissioning), (1, Decommissioned)]);
     assert_eq!(database.init_calls().len(), 1);
     Ok(())
+}
+
+/// Deletes the object of the removed site, but not its volume, and tries to add the site again.
+async fn leftovers_are_refused(us: &Fixture) -> Result<()> {
+    let api = us.api::<CrdbCluster>();
+    api.delete("prod", &DeleteParams::default()).await?;
+    let is_gone = async || api.get_opt("prod").await?.is_none().then_some(()).context("it exists");
+    us.until("the object is gone", is_gone).await?;
+    let command = "site add us -y --contexts c=loss-eu,c=loss-ap --to-context c=loss-us \
+                   --peer-domain peers.us.example --cidr 10.0.0.0/16";
+    let (code, output) = us.plugin(&Vec::from_iter(command.split(' '))).await?;
+    assert!(code != Some(0) && output.contains("secret/prod-tls-node"), "{output}");
+    is_gone().await
 }
 
 /// Applies an object with the name `app`.
@@ -221,7 +241,7 @@ async fn declare_user(site: &Fixture, password: &str) -> Result<()> {
 
 #[tokio::test]
 async fn an_object_is_ready_at_another_site_only_if_the_coordinator_has_applied_it() -> Result<()> {
-    let ([us, eu, ap], _) = Box::pin(three_sites("objects")).await?;
+    let ([mut us, eu, ap], _) = Box::pin(three_sites("objects")).await?;
     let password = async |reason| {
         eu.user_is("app", reason).await?;
         let secret = eu.api::<Secret>().get_opt("app-credentials").await?;
@@ -238,6 +258,9 @@ async fn an_object_is_ready_at_another_site_only_if_the_coordinator_has_applied_
         assert_eq!(password(reason).await?.as_deref(), expected, "{declared}");
     }
 
+    eu.api::<Secret>().delete("app", &DeleteParams::default()).await?;
+    assert_eq!(password("PasswordNotFound").await?.as_deref(), Some("second"));
+
     let spec = json!({"cluster": "prod", "schedule": "@yearly", "storage": {"url": "s3://b"}});
     let schedule =
         json!({"apiVersion": "crdb.dev/v1alpha1", "kind": "CrdbBackupSchedule", "spec": spec});
@@ -251,5 +274,16 @@ async fn an_object_is_ready_at_another_site_only_if_the_coordinator_has_applied_
     .await?;
     declare(&us, schedule).await?;
     ap.wait_for_reason("prod", SITES_IN_SYNC, "SpecDiffers").await?;
-    in_sync(&eu).await.map(drop)
+    in_sync(&eu).await?;
+
+    // The successor of a lost coordinator must still know of a deletion.
+    let (users, drops) = (eu.api::<CrdbUser>(), json!({"spec": {"deletionPolicy": "Drop"}}));
+    users.patch("app", &PatchParams::default(), &Patch::Merge(drops)).await?;
+    let finalizer = async || users.get("app").await?.finalizers().first().cloned().context("none");
+    eu.until("the user has its finalizer", finalizer).await?;
+    us.kill_operator();
+    us.database.cut_off(POD);
+    eu.wait_for_reason("prod", DEGRADED, "NodeDown").await?;
+    users.delete("app", &DeleteParams::default()).await?;
+    eu.user_is("app", "ClusterNotReady").await.map(drop)
 }
