@@ -119,6 +119,7 @@ reasons! {
     RemovingSlot: Waiting,
     Repairing: Waiting,
     Replacing: Waiting,
+    ResidencyViolated: Current,
     ResizeFailed: Failed,
     ResizeRefused: Failed,
     Resizing: Waiting,

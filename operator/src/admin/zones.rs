@@ -127,6 +127,10 @@ fn decode_conformance(report: admin::ZoneConformance) -> Conformance {
         under_replicated: report.ranges.unwrap_or_default().under_replicated,
         violations: violations.take(MESSAGES_MAX).collect(),
         unsatisfiable: report.unsatisfiable,
+        outside: report
+            .residency
+            .filter(|it| it.verdict() == admin::ResidencyVerdict::Outside)
+            .map(|it| it.summary),
     }
 }
 

@@ -101,7 +101,7 @@ groups:
       - alert: CrdbClusterAtRisk
         expr: |-
           max by (namespace, name, reason) (
-            crdb_operator_cluster_condition_reason{job="crdb-operator", type!~"Reconciling|Stalled", reason=~"CertificateExpiring|CoordinatorPending|EvictionBlocked|Grandfathered|NotBound|NotRevoked|ReducedCapacity|SpecDiffers|StaleIntent|UnderReplicated|Unsatisfiable|Violating"}
+            crdb_operator_cluster_condition_reason{job="crdb-operator", type!~"Reconciling|Stalled", reason=~"CertificateExpiring|CoordinatorPending|EvictionBlocked|Grandfathered|NotBound|NotRevoked|ReducedCapacity|ResidencyViolated|SpecDiffers|StaleIntent|UnderReplicated|Unsatisfiable|Violating"}
           )
           unless on (namespace, name)
           crdb_operator_cluster_condition_reason{job="crdb-operator", type="Ready", reason=~"Stopped"}

@@ -59,4 +59,6 @@ pub struct Conformance {
     pub violations: Vec<String>,
     /// The reason why the configuration cannot be satisfied, or empty.
     pub unsatisfiable: String,
+    /// The description of the copies on nodes that the constraints exclude, if there are any.
+    pub outside: Option<String>,
 }

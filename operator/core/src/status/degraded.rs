@@ -87,11 +87,33 @@ impl StatusInputs<'_> {
             );
             return update(Reason::StaleVolume, text);
         }
-        if let Some((reason, text)) = faults::degraded(rows) {
+        if let Some((reason, text)) = faults::degraded(rows).or_else(|| self.residency_violation())
+        {
             return update(reason, text);
         }
         let remark = placement::unverified(rows).unwrap_or_default();
         (conditions::DEGRADED, State::False, Reason::AsExpected, remark)
+    }
+
+    /// Describes the replicas that are outside their constraints and have no node to move to.
+    fn residency_violation(&self) -> Option<(Reason, String)> {
+        let reason = Reason::ResidencyViolated;
+        let view =
+            self.outcome.zone_configs.read_back.as_ref().or(self.observed.zone_configs.as_ref());
+        let Some(view) = view.filter(|it| it.stored.is_empty() || !it.conformance.is_empty())
+        else {
+            // A report that cannot be read does not end the violation.
+            let before = conditions::find(&self.before.conditions, conditions::DEGRADED)?;
+            return (before.reason == reason.as_str()).then(|| (reason, before.message.clone()));
+        };
+        let stuck = view.conformance.iter().filter(|(_, it)| {
+            it.ranges_to_go == 0 && !it.unsatisfiable.is_empty() && !it.violations.is_empty()
+        });
+        let mut zones = stuck.filter_map(|(target, it)| Some((target, it.outside.as_ref()?)));
+        let ((target, outside), others) = (zones.next()?, zones.count());
+        let others = if others > 0 { format!(" (other zones: {others})") } else { String::new() };
+        let remedy = "add a node that meets the constraints, or change them";
+        Some((reason, format!("{target} is {outside}{others}; {remedy}")))
     }
 
     /// Describes the loss of all stores: the cluster was initialized, yet every node waits for

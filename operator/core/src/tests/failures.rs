@@ -28,7 +28,7 @@ const HARMLESS_FOR_BACKUPS: &str =
 const HARMLESS_FOR_USERS: &str = "Applied Insecure NotCoordinator";
 
 /// The problems of a cluster that stall no change, with their conditions.
-const RISKS: [(Reason, &str, State); 12] = [
+const RISKS: [(Reason, &str, State); 13] = [
     (Reason::CertificateExpiring, conditions::CERTIFICATES_VALID, State::False),
     (Reason::CoordinatorPending, conditions::SITES_IN_SYNC, State::False),
     (Reason::EvictionBlocked, conditions::EVICTION_ALLOWED, State::False),
@@ -36,6 +36,7 @@ const RISKS: [(Reason, &str, State); 12] = [
     (Reason::NotBound, conditions::CERTIFICATES_BOUND, State::False),
     (Reason::NotRevoked, conditions::SITES_IN_SYNC, State::False),
     (Reason::ReducedCapacity, conditions::LOAD_BALANCER_READY, State::True),
+    (Reason::ResidencyViolated, conditions::DEGRADED, State::True),
     (Reason::SpecDiffers, conditions::SITES_IN_SYNC, State::False),
     (Reason::StaleIntent, conditions::DECOMMISSIONING, State::False),
     (Reason::UnderReplicated, conditions::FULLY_REPLICATED, State::False),

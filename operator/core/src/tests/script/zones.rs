@@ -11,8 +11,8 @@ use crate::observed::{Conformance, StoredZoneConfig};
 use crate::outcome::ZoneConfigError;
 
 impl Scenario {
-    /// `zone TARGET [owner=user] [to-go=N] [under=N] [violation=TEXT] [unsatisfiable=TEXT]` stores
-    /// the target's declared settings, or empty ones if it is not declared.
+    /// `zone TARGET [owner=user] [to-go=N] [under=N] [violation=TEXT] [unsatisfiable=TEXT]
+    /// [outside=TEXT]` stores the target's declared settings, or empty ones if it is not declared.
     pub(super) fn zone(
         &mut self,
         target: &str,
@@ -26,6 +26,7 @@ impl Scenario {
             under_replicated: number(keys, "under")?,
             violations: keys.get("violation").cloned().into_iter().collect(),
             unsatisfiable: keys.get("unsatisfiable").cloned().unwrap_or_default(),
+            outside: keys.get("outside").cloned(),
             ..Conformance::default()
         };
         let view = self.observed.zone_configs.get_or_insert_default();
