@@ -86,6 +86,15 @@ pub(super) fn follow_sites(spec: &MultiCluster, observed: &Observed) -> Option<T
     if let Some(records) = &observed.sites.records {
         for (name, record) in &records.sites {
             let site = sites.entry(name.clone()).or_default();
+            // A quorum recovery can bring back an old record, which must not undo a revocation.
+            let mut cas = records.bundles.get(name).into_iter().flat_map(|it| &it.certificates);
+            let is_outdated = site.removed && spec.removes(name)
+                || cas.next().is_some_and(|first| {
+                    cas.chain([first]).all(|ca| site.retired.contains(&ca.fingerprint))
+                });
+            if is_outdated && !record.removed {
+                continue;
+            }
             // The names of a removed site are kept, so that they can be refused.
             if let Some(bundle) = records.bundles.get(name).filter(|_| !record.removed) {
                 site.published = bundle.clone();
@@ -105,4 +114,30 @@ pub(super) fn follow_sites(spec: &MultiCluster, observed: &Observed) -> Option<T
     }
     sites.remove(&spec.site);
     (sites != trust.sites).then(|| Trust { sites, ..trust.clone() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_record_brings_back_neither_a_site_nor_a_ca() {
+        let follows = |state: &str, known: TrustedSite| {
+            let spec =
+                format!("{{site: us, coordinator: us, sites: [{{name: eu, state: {state}}}]}}");
+            let mut observed = Observed::default();
+            let trust = observed.secrets.get_or_insert_default().trust.get_or_insert_default();
+            trust.sites.insert("eu".to_owned(), known);
+            let records = observed.sites.records.get_or_insert_default();
+            records.sites.entry("eu".to_owned()).or_default();
+            let ca = Certificate { fingerprint: "old".to_owned(), ..Certificate::default() };
+            records.bundles.entry("eu".to_owned()).or_default().certificates.push(ca);
+            follow_sites(&serde_yaml::from_str(&spec).unwrap(), &observed).is_some()
+        };
+        let removed = TrustedSite { removed: true, ..TrustedSite::default() };
+        let rotated = TrustedSite { retired: ["old".to_owned()].into(), ..TrustedSite::default() };
+        assert!(!follows("Removed", removed.clone()));
+        assert!(!follows("Active", rotated));
+        assert!(follows("Active", removed), "the site was added again");
+    }
 }
