@@ -223,11 +223,10 @@ impl SchedulePlanner<'_> {
             return limits.requeue_soon;
         }
         let is_busy = self.is_backing_up()
+            || self.remote_coordinator().is_some()
             || self.status.drill.is_some()
             || self.status.last_schedule_time == Some(time_of(now))
-            || self.obstacle.as_ref().is_some_and(|it| {
-                matches!(it.reason, Reason::ClusterNotReady | Reason::NotInEffect)
-            });
+            || self.obstacle.as_ref().is_some_and(|it| it.reason == Reason::ClusterNotReady);
         let poll = if is_busy { limits.job_poll_interval } else { limits.schedule_poll_interval };
         let due =
             [self.next_backup(), self.next_drill(), self.interval_due()].into_iter().flatten();
@@ -251,7 +250,8 @@ pub fn schedule_events(
     let mut events = Vec::new();
     let [before, ready] = [old, new].map(|it| conditions::find(&it.conditions, READY));
     if let Some(ready) = ready.filter(|it| before.is_none_or(|before| before.reason != it.reason)) {
-        let normal = [Reason::Succeeded, Reason::NoBackup, Reason::ClusterNotReady];
+        let normal =
+            [Reason::Succeeded, Reason::NoBackup, Reason::ClusterNotReady, Reason::NotCoordinator];
         let is_normal = normal.iter().any(|reason| reason.name() == ready.reason);
         events.push(event(!is_normal, &ready.reason, ready.message.clone()));
     }
