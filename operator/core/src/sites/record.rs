@@ -156,7 +156,7 @@ pub struct ReleaseRecord {
     pub versions: BTreeSet<String>,
     /// The release of its canary.
     pub canary: Option<String>,
-    /// The latest release that has passed a canary.
+    /// The latest release that has passed a canary, while the site runs it.
     pub proven: String,
     /// The time since which it is ready for a finalization, in Unix seconds.
     pub upgraded_at: Option<i64>,

@@ -169,6 +169,7 @@ pub(super) fn finish(
         return;
     };
     let stored = records.sites.get(&spec.site).cloned().unwrap_or_default();
+    releases::hold_lease_for_canary(desired, observed, plan);
     let own = publish::own_record(desired, spec, status, observed, plan, &stored.body);
     let renewal = lease::renewal(&spec.site, records, limits);
     plan.sites.writes.extend(renewal.clone());

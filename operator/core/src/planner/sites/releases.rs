@@ -1,8 +1,8 @@
 //! The rules that make the upgrades of the sites one upgrade.
 //!
 //! Invariants:
-//! 1. One canary runs at a time. It starts under the disruption lease, and is in its site's record
-//!    before that lease is released.
+//! 1. One canary runs at a time, under the disruption lease, which its rollback may need. A paused
+//!    upgrade releases the lease, and the canary in its site's record holds the others up.
 //! 2. The coordinator finalizes under the lease, so no site restarts a node for a rollback then.
 
 use crdb_api::v1alpha1::{Release, UpgradePhase as Phase, UpgradeStatus};
@@ -29,11 +29,14 @@ pub(in crate::planner) enum PeerVerdict {
 pub(super) fn record(desired: &Desired, plan: &Plan, stored: &ReleaseRecord) -> ReleaseRecord {
     let mut record = ReleaseRecord {
         versions: plan.slots.iter().map(|it| it.release.version.clone()).collect(),
-        proven: stored.proven.clone(),
         // It outlasts the upgrade, for sites that ask for the release later.
         failed: stored.failed.clone(),
         ..ReleaseRecord::default()
     };
+    // A release that was rolled back needs a new canary.
+    if plan.slots.iter().any(|it| it.release.to_string() == stored.proven) {
+        record.proven.clone_from(&stored.proven);
+    }
     let Some(upgrade) = &plan.upgrade.status else {
         return ReleaseRecord { upgraded_at: Some(0), ..record };
     };
@@ -60,6 +63,18 @@ pub(super) fn record(desired: &Desired, plan: &Plan, stored: &ReleaseRecord) -> 
     record
 }
 
+/// Requests the lease for a canary that may still have to be rolled back.
+pub(super) fn hold_lease_for_canary(desired: &Desired, observed: &Observed, plan: &mut Plan) {
+    let Some(upgrade) = &plan.upgrade.status else { return };
+    let mut pods = observed.slots.values().filter_map(|it| it.pod.as_ref());
+    if matches!(upgrade.phase, Phase::Canary | Phase::RollingBack)
+        && !desired.spec.upgrade.paused
+        && pods.any(|pod| plan.upgrade.runs(&pod.release, &upgrade.to))
+    {
+        plan.sites.lease_request.get_or_insert_with(|| format!("try {}", upgrade.to.version));
+    }
+}
+
 /// Judges an upgrade by the records of the other sites. With `None` this site runs the canary.
 pub(in crate::planner) fn verdict(
     observed: &Observed,
@@ -81,7 +96,9 @@ pub(in crate::planner) fn verdict(
     if peers().any(|(_, it)| it.proven == release) {
         return Some(PeerVerdict::Proven);
     }
-    peers().find_map(|(name, it)| {
+    // The site's own failure counts too, or it would try again while the others refuse.
+    let own = observed.sites.records.as_ref()?.sites.get_key_value(&observed.sites.scope.site);
+    peers().chain(own.map(|(name, it)| (name, &it.body.release))).find_map(|(name, it)| {
         let failed = it.failed.as_ref()?;
         (failed.release == release && failed.retry_request == upgrade.retry_request)
             .then(|| PeerVerdict::Failed(format!("{FAILED_ELSEWHERE} {name}: {}", failed.message)))

@@ -5,12 +5,12 @@ mod world;
 use std::time::Duration;
 
 use crdb_api::conditions::{self, PROGRESSING, READY, SITES_IN_SYNC};
-use crdb_api::v1alpha1::{CrdbClusterStatus, UpgradePhase};
+use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, UpgradePhase};
 use serde_json::{Value, json};
 
 use self::world::{BROKEN, Site, World, object};
 use crate::Limits;
-use crate::observed::{NodeResponse, Records};
+use crate::observed::{NodeResponse, RangeCounts, Records};
 use crate::plan::Step;
 use crate::planner::plan;
 use crate::sites::RawRecord;
@@ -70,6 +70,35 @@ fn one_canary_fails_for_all_sites() {
 }
 
 #[test]
+fn a_failed_release_is_refused_everywhere_until_it_is_retried() {
+    let mut world = World::new(0);
+    for patch in [json!({"version": BROKEN}), json!({}), json!({"version": BROKEN})] {
+        world.edit_all(&patch);
+        world.run(300);
+    }
+    assert_eq!(phases(&world), [Some(UpgradePhase::Refused); 3]);
+    world.edit_all(&json!({"version": BROKEN, "upgrade": {"retryRequest": "1"}}));
+    world.run(300);
+    assert!(phases(&world).contains(&Some(UpgradePhase::RolledBack)));
+}
+
+#[test]
+fn a_release_that_was_rolled_back_gets_a_new_canary_which_keeps_the_lease() {
+    let upgrade = |soak| json!({"version": "v0.3.0", "upgrade": {"canary": {"soakSeconds": soak}}});
+    let mut world = World::new(0);
+    for patch in [upgrade(1), json!({}), upgrade(3600)] {
+        world.edit_all(&patch);
+        world.run(300);
+    }
+    assert_eq!(phases(&world), [Some(UpgradePhase::Canary); 3]);
+    let canary = world.sites.iter().position(|it| it.started.len() == 3).unwrap();
+    for _ in 0..10 {
+        world.run(20);
+        assert_eq!(world.sites[canary].plan.sites.lease_wait, None);
+    }
+}
+
+#[test]
 fn the_coordinator_finalizes_once_the_last_site_is_upgraded() {
     let upgrade = json!({"version": "v0.3.0", "upgrade": {"finalizeAfterSeconds": 0, "canary": {"soakSeconds": 20}}});
     for mut world in worlds() {
@@ -98,9 +127,24 @@ fn a_stop_that_costs_a_quorum_needs_all_sites_and_drains_only_local_nodes() {
     world.sites[1].patch = json!({"power": "Stopped"});
     world.run(60);
     assert!(condition(&world.sites[1], PROGRESSING).starts_with("StopRefused"));
+    let cut_off = world.status_with(0, |view| view.remote[0].liveness = Liveness::Suspect);
+    assert!(cut_off.multi_cluster.unwrap().sites.iter().all(|it| !it.stopped));
     world.edit_all(&json!({"power": "Stopped"}));
     world.run(40);
     assert_eq!(world.sites.map(|site| site.plan.power.drains), [[1], [2], [3]]);
+}
+
+#[test]
+fn unavailable_ranges_are_an_outage_once_a_remote_node_has_been_down_for_a_failover() {
+    let world = World::new(0);
+    for (downtime, expected) in [(Duration::ZERO, true), (Limits::default().lease_failover, false)]
+    {
+        let status = world.status_with(0, |view| {
+            (view.remote[0].liveness, view.remote[0].downtime) = (Liveness::Suspect, downtime);
+            view.ranges = Some(RangeCounts { total: 18, unavailable: 3, ..RangeCounts::default() });
+        });
+        assert_eq!(conditions::is_true(&status.conditions, conditions::AVAILABLE), expected);
+    }
 }
 
 #[test]
@@ -143,6 +187,15 @@ fn only_the_site_that_all_name_writes_shared_state() {
     world.edit_all(&patch("eu"));
     world.run(60);
     assert_eq!(writers(&world), [0, 1, 0]);
+}
+
+#[test]
+fn a_finalization_delay_that_is_not_in_effect_is_reported() {
+    let mut world = World::new(0);
+    world.sites[1].patch = json!({"upgrade": {"finalizeAfterSeconds": 7}});
+    world.run(60);
+    let found = condition(&world.sites[1], SITES_IN_SYNC);
+    assert!(found.starts_with("SpecDiffers") && found.contains("finalization"), "{found}");
 }
 
 #[test]

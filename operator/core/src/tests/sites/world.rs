@@ -19,7 +19,7 @@ use crate::plan::{Plan, Step};
 use crate::planner::plan;
 use crate::sites::{RawRecord, SiteIdentity};
 use crate::status::{StatusInputs, status};
-use crate::validate::validate;
+use crate::validate::{Desired, validate};
 
 pub(super) const NAMES: [&str; 3] = ["us", "eu", "ap"];
 /// The version whose node crashes.
@@ -99,6 +99,18 @@ impl Site {
 
     fn wants_open_budget(&self) -> bool {
         self.plan.has_budget() && self.plan.closed_budget.is_none()
+    }
+
+    fn next_status(
+        &self,
+        desired: &Desired,
+        observed: &Observed,
+        plan: &Plan,
+    ) -> CrdbClusterStatus {
+        let (before, outcome, limits) = (&self.status, &Outcome::default(), &Limits::default());
+        let inputs =
+            StatusInputs { desired, policy: None, before, observed, plan, outcome, limits };
+        status(&inputs, &time_of(observed.now))
     }
 
     fn replace_pod(&mut self, now: i64) {
@@ -193,16 +205,7 @@ impl World {
             other => panic!("seed {}: {other:?}", self.seed),
         }
         self.finalized_by = self.finalized_by.or(plan.upgrade.finalizes.then_some(site.name));
-        let inputs = StatusInputs {
-            desired: &desired,
-            policy: None,
-            before: &site.status,
-            observed: &observed,
-            plan: &plan,
-            outcome: &Outcome::default(),
-            limits: &limits,
-        };
-        site.status = status(&inputs, &time_of(now));
+        site.status = site.next_status(&desired, &observed, &plan);
         site.plan = plan.clone();
         for write in plan.sites.writes {
             if self.one_in(6) {
@@ -212,6 +215,22 @@ impl World {
                 return;
             }
         }
+    }
+
+    /// Returns the status that a site would have if its node reported an edited view.
+    pub(super) fn status_with(
+        &self,
+        at: usize,
+        edit: impl FnOnce(&mut ClusterView),
+    ) -> CrdbClusterStatus {
+        let (site, mut observed) = (&self.sites[at], self.observe(at));
+        let Some(NodeResponse::Member { view, .. }) = observed.responses.values_mut().next() else {
+            panic!("the node of {} is down", site.name)
+        };
+        edit(view);
+        let desired = validate(&object(site.name, &site.patch)).unwrap();
+        let plan = plan(&desired, &site.status, &observed, "fresh", &Limits::default());
+        site.next_status(&desired, &observed, &plan)
     }
 
     pub(super) fn observe(&self, at: usize) -> Observed {
