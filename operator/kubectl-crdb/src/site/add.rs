@@ -6,7 +6,9 @@
 
 use std::process::ExitCode;
 
-use crdb_api::v1alpha1::{MultiCluster, PeerSecurity, Pool, Power, Site, SitePhase};
+use crdb_api::v1alpha1::{
+    MultiCluster, PeerSecurity, Pool, Power, Release, Site, SitePhase, UpgradePhase,
+};
 use crdb_api::{CrdbCluster, CrdbClusterStatus, conditions, keys, names};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
 use kube::api::{ListParams, PostParams};
@@ -154,6 +156,7 @@ async fn introduce(
     let all = snapshot(&handles, &target);
     contexts::send(&mut target, flags, |it| exchange(it, &all)).await?;
     contexts::send(&mut handles, flags, |it| exchange(it, &all)).await?;
+    note("links fail until the new pods run and all nodes have loaded the new CA");
     let joining = Box::pin(async {
         let code = contexts::finish(&mut target, flags, join_progress).await?;
         if flags.wait {
@@ -253,6 +256,7 @@ fn new_site(
     if let Some(existing) = existing {
         return Ok(existing.clone());
     }
+    check_release(base)?;
     let (mut spec, mut multi) = (base.spec.clone(), declared(base)?.clone());
     if !args.pool.is_empty() || spec.pools.iter().any(|it| it.region.is_some()) {
         spec.pools = args.pool.clone();
@@ -268,6 +272,19 @@ fn new_site(
     spec.decommission.clear();
     spec.maintenance.clear();
     Ok(CrdbCluster::new(&base.name_any(), spec))
+}
+
+/// Checks that the declared release has passed its canary, because a new site starts with it.
+fn check_release(base: &CrdbCluster) -> Result<(), Failure> {
+    use UpgradePhase::{AwaitingFinalize, Finalizing, Rolling};
+    let upgrade = base.status.as_ref().and_then(|it| it.upgrade.as_ref());
+    match upgrade.filter(|it| it.to == Release::of(&base.spec)) {
+        Some(it) if !matches!(it.phase, Rolling | AwaitingFinalize | Finalizing) => {
+            Err(Failure::refused(format!("{} has not passed its canary", it.to))
+                .hint("wait for the upgrade, or withdraw it with 'kubectl crdb upgrade rollback'"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks that the name is free, or belongs to the `existing` object, and that this can join.
@@ -362,6 +379,7 @@ mod tests {
     use crate::cli::Command;
     use crate::site::SiteCommand;
     use crate::site_status::tests::site;
+    use crate::upgrade::tests::upgrading;
 
     fn add(line: &str, existing: Option<&CrdbCluster>) -> Result<CrdbCluster, Failure> {
         let parsed = crate::change::tests::parse(&format!("site add {line} --to-context x"));
@@ -378,6 +396,15 @@ mod tests {
         assert_eq!((spec.site.as_str(), spec.cluster_id.as_deref()), ("ap", Some("id")));
         assert_eq!(spec.sites[0].ca_bundle, "ca-us");
         assert!(exchange(&new, &[site("us"), new.clone()]).unwrap().operations.is_empty());
+    }
+
+    #[test]
+    fn a_new_site_gets_no_release_that_is_untried_or_has_failed() {
+        for phase in ["Preflight", "Canary", "RolledBack", "Refused"] {
+            assert!(check_release(&upgrading("version: v0.2.0", phase)).is_err(), "{phase}");
+            assert!(check_release(&upgrading("version: v0.1.0", phase)).is_ok(), "{phase}");
+        }
+        assert!(check_release(&upgrading("version: v0.2.0", "Rolling")).is_ok());
     }
 
     #[test]

@@ -78,7 +78,9 @@ pub(crate) async fn run(global: &GlobalFlags, args: &UpgradeArgs) -> Result<Exit
                 .await
         }
         Some(UpgradeCommand::Rollback(flags)) => {
-            execute(global, flags, plan::rollback, Goal::Upgraded).await
+            let plan =
+                |it: &CrdbCluster| sites::check_rollback(it).and_then(|()| plan::rollback(it));
+            execute(global, flags, plan, Goal::Upgraded).await
         }
         Some(UpgradeCommand::Finalize(flags)) => {
             execute(global, flags, plan::finalize, Goal::Finalized).await

@@ -69,6 +69,22 @@ impl JointPlan {
     }
 }
 
+/// Refuses to roll a site back to a later version. A site that had completed an upgrade records its
+/// rollback as another upgrade, which a repeated command would undo.
+pub(super) fn check_rollback(cluster: &CrdbCluster) -> Result<(), Failure> {
+    let numbers = |it: &Release| -> Vec<u64> {
+        it.version.split(['v', '.', '-']).filter_map(|part| part.parse().ok()).take(3).collect()
+    };
+    let upgrade = cluster.status.as_ref().and_then(|it| it.upgrade.as_ref());
+    match upgrade.filter(|it| numbers(&it.to) < numbers(&it.from)) {
+        Some(it) if cluster.spec.multi_cluster.is_some() => {
+            Err(Failure::refused(format!("it is already returning to {}", it.to))
+                .hint("name the version that you want with 'kubectl crdb upgrade VERSION'"))
+        }
+        _ => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -87,6 +103,16 @@ mod tests {
         let joint = JointPlan::new(&[&us, &eu], plan, Goal::Upgraded).unwrap();
         assert_eq!(joint.change(&eu, plan), joint.change(&us, plan));
         assert!(JointPlan::new(&[&eu], plan, Goal::Finalized).is_err());
+    }
+
+    #[test]
+    fn a_repeated_rollback_does_not_return_to_the_withdrawn_release() {
+        let mut cluster = upgrading("version: v0.1.0", "Canary");
+        cluster.spec.multi_cluster = site("us").spec.multi_cluster;
+        assert!(check_rollback(&cluster).is_ok());
+        let upgrade = cluster.status.as_mut().unwrap().upgrade.as_mut().unwrap();
+        std::mem::swap(&mut upgrade.from, &mut upgrade.to);
+        assert!(check_rollback(&cluster).is_err());
     }
 
     #[test]
