@@ -55,8 +55,9 @@ pub(super) async fn all(global: &GlobalFlags, sites: &ContextFlags) -> Vec<Findi
     let clusters = contexts::clusters(&handles);
     failures.extend(clusters.iter().filter_map(|it| site_status::declared(it).err()));
     let fix = "give --contexts a working CONTEXT or CONTEXT=NAMESPACE for each site";
-    let missing =
-        site_status::missing(&clusters).into_iter().map(|it| format!("site {it} was not checked"));
+    let is_removed = |site: &str| clusters.iter().any(|it| specs::is_removed(&[it], site));
+    let missing = site_status::missing(&clusters).into_iter().filter(|it| !is_removed(it));
+    let missing = missing.map(|it| format!("site {it} was not checked"));
     let unread = failures.iter().map(ToString::to_string).chain(missing);
     let mut findings: Vec<Finding> = unread.map(|text| error("contexts", text, fix)).collect();
     for handle in &handles {
@@ -72,7 +73,7 @@ fn own_entry(cluster: &CrdbCluster) -> Option<&Site> {
     cluster.spec.multi_cluster.as_ref()?.active().find(|it| it.name == site_of(cluster))
 }
 
-/// Judges the links from one site to each other one, and its conditions about the sites.
+/// Judges the links from one site to each other one, and its conditions.
 fn links(cluster: &CrdbCluster, stale: Option<&str>) -> Vec<Finding> {
     let from = site_of(cluster);
     let observed = cluster.status.as_ref().and_then(|it| it.observed_generation);
@@ -100,8 +101,11 @@ fn links(cluster: &CrdbCluster, stale: Option<&str>) -> Vec<Finding> {
         .iter()
         .filter_map(|it| site_status::condition(cluster, it))
         .filter(|it| it.status != "True");
+    let degraded = site_status::condition(cluster, conditions::DEGRADED);
+    let unmet = unmet.chain(degraded.filter(|it| it.status == "True"));
     let unmet =
-        unmet.map(|it| error("sites", format!("{from}: {}: {}", it.reason, it.message), &fix));
+        BTreeSet::from_iter(unmet.map(|it| format!("{from}: {}: {}", it.reason, it.message)));
+    let unmet = unmet.into_iter().map(|text| error("sites", text, &fix));
     others.filter(|it| it.name != from).map(judge).chain(unmet).collect()
 }
 
@@ -140,7 +144,7 @@ fn compare(a: &CrdbCluster, b: &CrdbCluster) -> Vec<Finding> {
         if specs::is_removed(&[judge], site) {
             let text =
                 format!("{} has removed site {site}, which may serve old data", site_of(judge));
-            let fix = "do not reconnect it: delete its object, its volumes and its CA";
+            let fix = "do not reconnect it: delete its object, its volumes and its TLS Secrets";
             return vec![error("identity", text, fix)];
         }
     }
@@ -204,6 +208,23 @@ mod tests {
         assert_eq!(links(&us, None)[0].level, Level::Error);
         eu_row(&mut us).link = serde_yaml::from_str("{failedStage: MTU, message: lost}").unwrap();
         assert_eq!(links(&us, None)[0].message, "us -> eu: MTU fails: lost");
+    }
+
+    #[test]
+    fn each_failing_condition_is_reported_once() {
+        let mut us = site("us");
+        let all = [
+            ("SitesConnected", "False", "A"),
+            ("SitesInSync", "False", "A"),
+            ("Degraded", "True", "B"),
+        ];
+        let all = all.map(|(type_, status, reason)| {
+            json!({"type": type_, "status": status, "reason": reason, "message": "why",
+                   "lastTransitionTime": "2020-01-01T00:00:00Z"})
+        });
+        us.status.as_mut().unwrap().conditions = serde_json::from_value(json!(all)).unwrap();
+        let found = Vec::from_iter(links(&us, None).into_iter().map(|it| it.message));
+        assert_eq!(found[1..], ["us: A: why", "us: B: why"]);
     }
 
     #[test]
