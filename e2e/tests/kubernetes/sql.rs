@@ -202,6 +202,8 @@ pub(crate) struct WriteOutcomes {
     unknown: BTreeSet<i64>,
     /// The longest time between two acknowledged rows.
     pub(crate) gap: Duration,
+    /// The longest time for one insert, whatever its result. A gap may also include a new login.
+    pub(crate) slowest_insert: Duration,
     pub(crate) last_error: Option<String>,
     /// Statements that did not succeed, by SQLSTATE.
     pub(crate) failures: BTreeMap<String, u64>,
@@ -318,7 +320,10 @@ async fn write(
         while !stop.load(Ordering::Acquire) {
             id += 1;
             let sql = format!("INSERT INTO {table} (id) VALUES ({id})");
-            match session.execute(&sql).await {
+            let began = tokio::time::Instant::now();
+            let result = session.execute(&sql).await;
+            written.slowest_insert = written.slowest_insert.max(began.elapsed());
+            match result {
                 Ok(()) => {
                     written.acknowledged.insert(id);
                     written.gap = written.gap.max(last.elapsed());

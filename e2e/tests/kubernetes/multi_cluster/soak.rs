@@ -111,7 +111,10 @@ fn report(site: Site, fault: Option<Fault>, written: &WriteOutcomes) -> String {
     let gap = match fault {
         Some(Fault::Destroyed(victim)) if victim == site => "destroyed".to_owned(),
         Some(Fault::CutOff(victim)) if victim == site => format!("cut off for {:.2?}", written.gap),
-        _ => format!("longest gap {:.2?}", written.gap),
+        _ => format!(
+            "longest gap {:.2?}, slowest insert {:.2?}",
+            written.gap, written.slowest_insert
+        ),
     };
     format!(
         "{}: {gap}, {} rows, failed statements {:?}, {} failed connections",
