@@ -154,6 +154,47 @@ async fn lost_nodes_block_a_recovery_while_they_answer_and_are_fenced_out_after_
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovered_range_accepts_no_rows_outside_its_region() -> Result<()> {
+    let (mut regions, dir) = (["us", "eu"].into_iter(), tempfile::tempdir()?);
+    let cluster = TestCluster::start_configured(2, |node| {
+        node.push_arg(format!("--locality=region={}", regions.next().unwrap_or_default()));
+        Ok(())
+    });
+    let mut cluster = cluster.await?;
+    let client = cluster.node(1)?.connect().await?;
+    let bind =
+        |table, to| format!("ALTER TABLE {table} CONFIGURE ZONE USING constraints = '[{to}]'");
+    for table in ["bound", "loosened"] {
+        client.batch_execute(&format!("CREATE TABLE {table} (k INT PRIMARY KEY)")).await?;
+        client.batch_execute(&bind(table, "+region=eu")).await?;
+    }
+    let sql = "SELECT count(*) FROM crdb_internal.zone_residency WHERE verdict LIKE '%inside'";
+    wait_for_rows(&client, sql, "2").await?;
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    destroy_all_but(&mut cluster, 1)?;
+    let survivor = cluster.node(1)?;
+    succeeded(recover(dir.path(), &["--yes", "--discard-lost-data"], &[survivor]).await?)?;
+    survivor.start()?;
+
+    let client = survivor.connect().await?;
+    let inserted = format!("{:?}", rows(&client, "INSERT INTO bound VALUES (1)").await);
+    ensure!(inserted.contains("outside the constraints of its zone"), "{inserted}");
+    ensure!(rows(&client, "SELECT count(*) FROM bound").await? == ["0"]);
+    client.batch_execute(&bind("loosened", "")).await?;
+    client.batch_execute("INSERT INTO loosened VALUES (1)").await?;
+    client.batch_execute("CREATE TABLE later (k INT); INSERT INTO later VALUES (1)").await?;
+
+    // A node without a region meets this constraint.
+    client.batch_execute(&bind("bound", "-region=us")).await?;
+    cluster.grow().await?;
+    cluster.node(1)?.execute_retrying("UPSERT INTO bound VALUES (1)").await?;
+    ensure!(
+        rows(&client, "SELECT replicas FROM [SHOW RANGES FROM TABLE bound]").await? == ["{101}"]
+    );
+    Ok(())
+}
+
 /// Starts five nodes with a table of five replicas, `everywhere`, and one on n5 only, `doomed`.
 /// The meta and liveness ranges avoid n1 and n2.
 async fn five_nodes() -> Result<TestCluster> {

@@ -187,6 +187,14 @@ impl ClusterView {
         tiers.iter().find(|it| it.key == "region").map(|it| it.value.clone())
     }
 
+    /// The node's locality tiers; empty if the node is unknown.
+    pub(crate) fn locality(&self, node: NodeId) -> Vec<(String, String)> {
+        let nodes = self.nodes.read();
+        let descriptor = nodes.get(&node).and_then(|it| it.descriptor.as_ref());
+        let tiers = descriptor.into_iter().flat_map(|it| &it.locality);
+        tiers.map(|it| (it.key.clone(), it.value.clone())).collect()
+    }
+
     /// The number of leading locality tiers that two nodes share; 0 if either is unknown.
     pub fn shared_tiers(&self, one: NodeId, other: NodeId) -> usize {
         let nodes = self.nodes.read();

@@ -300,12 +300,6 @@ impl Recovery<'_> {
         let mut args = vec!["make-plan".to_owned(), "--quiet".to_owned()];
         args.extend(self.assume_down());
         args.extend(self.args.discard_lost_data.then(|| "--discard-lost-data".to_owned()));
-        if self.args.discard_lost_data {
-            note(
-                "an emptied range starts on a surviving node, even outside its region: check \
-                  crdb_internal.zone_residency before clients write to it",
-            );
-        }
         let (planner, first) = self.planner()?;
         let mut files = Vec::new();
         for (site, survivor) in self.survivors() {

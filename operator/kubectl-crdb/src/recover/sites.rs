@@ -58,7 +58,9 @@ pub(super) fn check_status(
             return Err(Failure::refused(format!(
                 "site {site} could not be probed, so it may be alive"
             ))
-            .hint("start a surviving node, or set the dead site's state to Removed"));
+            .hint(
+                "retry in a minute; if no surviving node can run, set the site's state to Removed",
+            ));
         }
         let answers = row
             .link

@@ -42,6 +42,7 @@ use crate::node::store::engine::{self, DiskStore};
 use crate::node::store::evaluator::Evaluator;
 use crate::node::store::inbox::Inbox;
 use crate::node::store::inspection::StoreInspector;
+use crate::node::store::residency_guard::ResidencyGuard;
 use crate::node::store::snapshot_burst::SnapshotBurst;
 use crate::node::store::snapshot_receiver::SnapshotReceiver;
 use crate::node::store::snapshot_sender::RateLimiter;
@@ -103,6 +104,19 @@ fn initial_data(process: &Process, membership: &StoreMembership) -> Vec<(Key, By
     data
 }
 
+/// Builds the evaluator, and the handle from which it reads the zone configurations.
+fn evaluator(
+    process: &Process,
+    store: &DiskStore,
+    inbox: &Arc<Inbox>,
+) -> (Arc<Evaluator>, LatestSpanConfigs) {
+    let span_configs = LatestSpanConfigs::default();
+    let residency =
+        ResidencyGuard { view: Arc::clone(&process.view), span_configs: span_configs.clone() };
+    let evaluator = Evaluator::new(store.clone(), Arc::clone(inbox), residency, process.limits());
+    (Arc::new(evaluator), span_configs)
+}
+
 /// Builds the member. Also returns its links to peers, which the store thread sends on.
 pub(super) fn member(
     process: &Arc<Process>,
@@ -112,7 +126,7 @@ pub(super) fn member(
     let (node_id, limits) = (identity.node_id, *process.limits());
     let small_bytes = process.config.limits.raftstore.small_command_bytes_max;
     let inbox = Arc::new(Inbox::new(&limits, small_bytes));
-    let evaluator = Arc::new(Evaluator::new(store.clone(), Arc::clone(&inbox), &limits));
+    let (evaluator, span_configs) = evaluator(process, &store, &inbox);
     let links = peer_links(process, &identity, &inbox);
     let monitor = Arc::new(Mutex::new(HealthMonitor::new(node_id, process.config.limits.liveness)));
     let (sender, txns) = kv_layer(process, node_id, &store, &evaluator, &links, &monitor)?;
@@ -179,7 +193,7 @@ pub(super) fn member(
         gossip_client,
         clocks: Arc::new(Mutex::new(ClockGuard::new(process.clock.max_offset()))),
         inspector,
-        span_configs: LatestSpanConfigs::default(),
+        span_configs,
         drainer,
     };
     Ok((member, links))

@@ -9,10 +9,11 @@ use crdb_kv::contention::{self, ContentionCounts, ContentionMetrics, EvalHost};
 use crdb_kv::{DistSender, Sender};
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use crdb_raftstore::{Input, Mono, Proposal, YieldPoint};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either};
 
 use super::engine::DiskStore;
 use super::inbox::Inbox;
+use super::residency_guard::ResidencyGuard;
 use crate::clock::{elapsed, mono};
 use crate::limits::Limits;
 
@@ -23,25 +24,35 @@ pub(crate) struct Evaluator {
     /// The sender for requests to transaction records. It is set late and held weakly, because the
     /// sender's transport owns this struct.
     sender: OnceLock<Weak<DistSender>>,
+    residency: ResidencyGuard,
     contention: ContentionMetrics,
     /// The time that a thread evaluates before it yields.
     yield_interval: Duration,
 }
 
 impl Evaluator {
-    pub(crate) fn new(store: DiskStore, inbox: Arc<Inbox>, limits: &Limits) -> Self {
+    pub(crate) fn new(
+        store: DiskStore,
+        inbox: Arc<Inbox>,
+        residency: ResidencyGuard,
+        limits: &Limits,
+    ) -> Self {
         let yield_interval = limits.yield_interval;
         Self {
             store,
             inbox,
             sender: OnceLock::new(),
+            residency,
             contention: ContentionMetrics::default(),
             yield_interval,
         }
     }
 
     pub(crate) fn evaluate(&self, batch: BatchRequest) -> impl Future<Output = BatchResponse> {
-        contention::serve(&self.store, batch, self)
+        match self.residency.refusal(&self.store, &batch) {
+            None => Either::Left(contention::serve(&self.store, batch, self)),
+            error => Either::Right(async { BatchResponse { error, ..BatchResponse::default() } }),
+        }
     }
 
     /// Evaluates a read without waiting. Declines one read after each yield interval spent here,

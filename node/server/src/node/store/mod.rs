@@ -15,6 +15,7 @@ pub(super) mod inbox;
 pub(crate) mod inspection;
 pub(super) mod range_work;
 pub(super) mod read_probe;
+pub(super) mod residency_guard;
 pub(super) mod snapshot_burst;
 pub(super) mod snapshot_receiver;
 pub(super) mod snapshot_sender;
