@@ -75,7 +75,7 @@ fn upgrade_of(cluster: &CrdbCluster) -> Option<&UpgradeStatus> {
 }
 
 /// Returns the release that a rollback returns to.
-fn old_release(cluster: &CrdbCluster) -> Option<&Release> {
+pub(super) fn old_release(cluster: &CrdbCluster) -> Option<&Release> {
     let status = cluster.status.as_ref()?;
     status.upgrade.as_ref().map(|upgrade| &upgrade.from).or(status.release.as_ref())
 }

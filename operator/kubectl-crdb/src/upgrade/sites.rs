@@ -5,7 +5,7 @@ use crdb_api::v1alpha1::Release;
 use serde_json::Value;
 
 use super::outcome::Goal;
-use super::plan::{no_upgrade, release_patch};
+use super::plan::{no_upgrade, old_release, release_patch};
 use crate::change::Change;
 use crate::failure::Failure;
 use crate::site_status::require_coordinator;
@@ -36,12 +36,25 @@ impl JointPlan {
             sites.clone().filter_map(|it| plan(it).ok()).flat_map(|it| it.operations);
         let retry = operations
             .find(|it| it.get("path").is_some_and(|path| path == "/spec/upgrade/retryRequest"));
-        let rollback = sites.clone().find_map(|site| {
-            let upgrade = site.status.as_ref()?.upgrade.as_ref()?;
-            let patch = release_patch(&upgrade.to, &upgrade.from);
+        let rollbacks = Vec::from_iter(sites.clone().filter_map(|site| {
+            let (new, old) = (Release::of(&site.spec), old_release(site)?);
+            let patch = release_patch(&new, old);
             let rolls_back = !patch.is_empty() && plan(site).ok()?.operations.starts_with(&patch);
-            rolls_back.then(|| (upgrade.to.clone(), upgrade.from.clone()))
-        });
+            rolls_back.then(|| (new, old.clone()))
+        }));
+        let is_withdrawn = |release: &Release| {
+            sites.clone().any(|site| {
+                let upgrade = site.status.as_ref().and_then(|it| it.upgrade.as_ref());
+                let keeps_spec = plan(site).is_ok_and(|it| it.operations.is_empty());
+                upgrade.is_some_and(|it| it.to == *release)
+                    && keeps_spec
+                    && Release::of(&site.spec) != *release
+            }) || rollbacks.iter().any(|(new, _)| new == release)
+        };
+        if let Some((declared, _)) = rollbacks.iter().find(|(_, old)| is_withdrawn(old)) {
+            return Err(already_returning(declared));
+        }
+        let rollback = rollbacks.into_iter().next();
         let upgrades = sites.filter_map(|it| it.status.as_ref()?.upgrade.as_ref());
         let old_versions =
             upgrades.filter(|it| it.from != it.to).map(|it| it.from.version.clone()).collect();
@@ -75,14 +88,18 @@ pub(super) fn check_rollback(cluster: &CrdbCluster) -> Result<(), Failure> {
     let numbers = |it: &Release| -> Vec<u64> {
         it.version.split(['v', '.', '-']).filter_map(|part| part.parse().ok()).take(3).collect()
     };
-    let upgrade = cluster.status.as_ref().and_then(|it| it.upgrade.as_ref());
-    match upgrade.filter(|it| numbers(&it.to) < numbers(&it.from)) {
-        Some(it) if cluster.spec.multi_cluster.is_some() => {
-            Err(Failure::refused(format!("it is already returning to {}", it.to))
-                .hint("name the version that you want with 'kubectl crdb upgrade VERSION'"))
-        }
-        _ => Ok(()),
+    // The spec decides, because the operator may not have seen the first command yet.
+    let declared = Release::of(&cluster.spec);
+    let is_returning = old_release(cluster).is_some_and(|old| numbers(&declared) < numbers(old));
+    if is_returning && cluster.spec.multi_cluster.is_some() {
+        return Err(already_returning(&declared));
     }
+    Ok(())
+}
+
+fn already_returning(release: &Release) -> Failure {
+    Failure::refused(format!("a site is already returning to {release}"))
+        .hint("name the version that you want with 'kubectl crdb upgrade VERSION', and the same --contexts")
 }
 
 #[cfg(test)]
@@ -113,6 +130,16 @@ mod tests {
         let upgrade = cluster.status.as_mut().unwrap().upgrade.as_mut().unwrap();
         std::mem::swap(&mut upgrade.from, &mut upgrade.to);
         assert!(check_rollback(&cluster).is_err());
+
+        // Its operator has not seen the first rollback yet.
+        let status = cluster.status.as_mut().unwrap();
+        status.release = status.upgrade.take().map(|it| it.from);
+        assert!(check_rollback(&cluster).is_err());
+        // Digests have no order, so the other sites are evidence too.
+        for spec in ["version: v0.1.0", "version: v0.2.0"] {
+            let other = upgrading(spec, "Rolling");
+            assert!(JointPlan::new(&[&other, &cluster], rollback, Goal::Upgraded).is_err());
+        }
     }
 
     #[test]
