@@ -24,6 +24,9 @@ use crate::planner::gate;
 use crate::sites::{Lease, LeaseState, SharedRecord};
 use crate::validate::Desired;
 
+/// The number of turns for which an idle holder waits for its budget to open.
+const OPENING_TURNS_MAX: u32 = 4;
+
 /// Returns the event after which `site` may stop a node, or `None` if it holds the lease.
 pub(super) fn wait(site: &str, observed: &Observed, limits: &Limits) -> Option<String> {
     let Some(records) = &observed.sites.records else {
@@ -63,7 +66,12 @@ pub(super) fn next_write(
     let (next, is_requested) = successor(observed, &lease.site, plan, limits)?;
     let state = match lease.state {
         LeaseState::Held if is_holder => {
-            let is_due = next != site && (is_requested || is_turn_over);
+            // With slow reconciles, every turn could end before it has allowed an eviction.
+            let is_opening = plan.has_budget()
+                && plan.closed_budget.is_none()
+                && observed.disruptions_allowed == Some(0)
+                && shared.age < limits.lease_turn * OPENING_TURNS_MAX;
+            let is_due = next != site && (is_requested || is_turn_over && !is_opening);
             (is_due && is_idle(desired, observed, plan)).then_some(LeaseState::Releasing)?
         }
         LeaseState::Releasing if is_holder && !is_idle(desired, observed, plan) => LeaseState::Held,

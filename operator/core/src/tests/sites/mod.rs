@@ -13,7 +13,7 @@ use crate::Limits;
 use crate::observed::{NodeResponse, RangeCounts, Records};
 use crate::plan::Step;
 use crate::planner::plan;
-use crate::sites::RawRecord;
+use crate::sites::{Lease, LeaseState, RawRecord};
 use crate::validate::validate;
 
 fn worlds() -> impl Iterator<Item = World> {
@@ -39,6 +39,21 @@ fn restarts_and_evictions_take_turns_and_none_starves() {
         for site in &world.sites {
             assert_eq!((site.evictions, &site.plan.restarting), (0, &None), "seed {}", world.seed);
         }
+    }
+}
+
+#[test]
+fn an_idle_turn_lasts_until_the_budget_has_opened_but_not_for_ever() {
+    let (world, limits) = (World::new(0), Limits::default());
+    let desired = validate(&object("us", &json!({}))).unwrap();
+    for (allowed, turns, releases) in [(1, 1, true), (0, 1, false), (0, 4, true)] {
+        let mut observed = world.observe(0);
+        observed.disruptions_allowed = Some(allowed);
+        let shared = &mut observed.sites.records.as_mut().unwrap().shared;
+        shared.body.lease = Lease { site: "us".to_owned(), state: LeaseState::Held };
+        shared.age = limits.lease_turn * turns;
+        let writes = plan(&desired, &world.sites[0].status, &observed, "", &limits).sites.writes;
+        assert_eq!(writes.iter().any(|it| it.record.body.contains("Releasing")), releases);
     }
 }
 
