@@ -209,6 +209,7 @@ async fn a_ca_rotates_across_sites_and_a_lost_site_goes_only_on_request() -> Res
 /// Deletes the object of the removed site, but not its volume, and tries to add the site again.
 async fn leftovers_are_refused(us: &Fixture) -> Result<()> {
     let api = us.api::<CrdbCluster>();
+    us.change("prod", json!({"spec": {"deletionProtection": false}})).await?;
     api.delete("prod", &DeleteParams::default()).await?;
     let is_gone = async || api.get_opt("prod").await?.is_none().then_some(()).context("it exists");
     us.until("the object is gone", is_gone).await?;
