@@ -2,7 +2,7 @@
 //! transaction instead of one batch:
 //!
 //! ```text
-//! lock the version record ─▶ write intents in parts ─▶ add the job and the version ─▶ commit
+//! lock the version record ─▶ write intents in parts ─▶ add the jobs and the version ─▶ commit
 //! ```
 //!
 //! Invariants:
@@ -92,6 +92,11 @@ impl SqlNode {
             None => staging.await?,
         };
         self.buffer_job_write(kv, self.job_write(job.as_deref(), record, &base)).await?;
+        // Not during the renewals: the merged spans of these reads may cover the job's own record.
+        for write in &change.jobs {
+            self.buffer_job_write(kv, write.clone()).await?;
+            kv.flush().await.map_err(txn_error)?;
+        }
         let mark = self.env.random_u64();
         let version = base.record.successor(mark, change.next_id, change.changed_keys());
         self.buffer_write(kv, (layout::catalog_version_key(), Some(version.encode()))).await?;
@@ -125,10 +130,6 @@ impl SqlNode {
                 let session = &lock.session;
                 return Err(retry_error(&format!("session {session} has locked an object")));
             }
-        }
-        for write in &change.jobs {
-            self.buffer_job_write(kv, write.clone()).await?;
-            kv.flush().await.map_err(txn_error)?;
         }
         let mut buffered = 0;
         for write in &change.writes {

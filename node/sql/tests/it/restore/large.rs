@@ -59,6 +59,18 @@ fn every_kind_of_object_is_published_in_parts_among_other_schema_changes() {
 }
 
 #[test]
+fn the_renewals_of_a_job_do_not_fail_its_publication_when_read_spans_are_merged() {
+    let source = Cluster::new(2).upgraded();
+    sql(&source, SMALL);
+    let limits = Limits { catalog_part_bytes: 256, ..Limits::default() };
+    let kv_limits =
+        crdb_kv::Limits { refresh_spans: 1, flush_bytes: 1, ..crdb_kv::Limits::default() };
+    let target = Cluster::with(2, (limits, kv_limits), Cluster::yielding).upgraded();
+    restore(&target, spec(&backed_up(&source), RestoreTargets::Cluster));
+    assert_eq!(dump(&target, "d"), dump(&source, "d"));
+}
+
+#[test]
 fn a_crash_between_any_parts_leaves_all_or_nothing() {
     let seed = crdb_testkit::seed();
     let source = cluster_with(seed, SMALL);
