@@ -59,7 +59,9 @@ async fn survives_the_kill_of_any_one_node() -> Result<()> {
         }
         cluster.node(victim)?.start()?;
         let client = cluster.node(victim)?.connect().await?;
-        let row = with_timeout(client.query_one("SELECT count(*) FROM t", &[])).await?;
+        let row = with_timeout(client.query_one("SELECT count(*) FROM t", &[])).await;
+        let logs = || cluster.nodes.iter().map(Node::log).collect::<Vec<_>>().join("\n");
+        let row = row.map_err(|error| error.context(format!("at node {victim}:\n{}", logs())))?;
         ensure!(row.get::<_, i64>(0) == expected, "node {victim} sees {row:?}, not {expected}");
         cluster.wait_replicated(3).await?;
     }

@@ -14,9 +14,9 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 use anyhow::{Result, bail};
 use parking_lot::Mutex;
 
-/// Above the well-known ports, and below Kubernetes' node ports (30000) and the kernel's ephemeral
-/// ports (32768, `net.ipv4.ip_local_port_range`).
-const PORTS: Range<u16> = 10_000..30_000;
+/// Above the well-known ports, and below those of `crdb demo` (26257), Kubernetes' node ports
+/// (30000) and the kernel's ephemeral ports (32768, `net.ipv4.ip_local_port_range`).
+const PORTS: Range<u16> = 10_000..26_000;
 
 /// The distance between the first ports that processes with consecutive ids try.
 const STRIDE: u32 = 128;
