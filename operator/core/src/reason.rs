@@ -77,6 +77,7 @@ reasons! {
     Ephemeral: Current,
     EvictionBlocked: Current,
     Grandfathered: Current,
+    HandoverBlocked: Failed,
     Idle: Current,
     ImagePullFailed: Waiting,
     InSync: Current,

@@ -9,7 +9,7 @@
 //!    lift the constraints that keep data in its region.
 
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{Liveness, Membership, ZoneSettings, ZoneState};
+use crdb_api::v1alpha1::{CrdbClusterSpec, Liveness, Membership, ZoneSettings, ZoneState};
 use crdb_api::zones::{Declared, ZoneTarget};
 
 use crate::Limits;
@@ -47,6 +47,14 @@ pub(super) fn plan_zone_configs(desired: &Desired, observed: &Observed) -> ZoneC
     ZoneConfigPlan { writes: writes(&declared, view), discards: discards(&declared, view) }
 }
 
+/// Returns the configurations that a spec would create, change or discard, now or later.
+pub(super) fn changed_targets(spec: &CrdbClusterSpec, view: &ZoneConfigsView) -> Vec<ZoneTarget> {
+    let declared = Declared::of(spec);
+    let written = writes(&declared, view).into_iter();
+    let written = written.filter(|(target, it)| view.state(target, it) == ZoneState::Pending);
+    written.map(|(target, _)| target).chain(undeclared(&declared, view)).collect()
+}
+
 /// Returns the configurations to write, parents first.
 fn writes(declared: &Declared, view: &ZoneConfigsView) -> Vec<(ZoneTarget, ZoneSettings)> {
     let valid = declared.zones.iter().filter_map(|(target, it)| Some((target, it.as_ref().ok()?)));
@@ -59,7 +67,7 @@ fn writes(declared: &Declared, view: &ZoneConfigsView) -> Vec<(ZoneTarget, ZoneS
     due.map(|(target, settings)| (target.clone(), settings.clone())).collect()
 }
 
-/// Returns the operator's configurations that the spec does not declare, children first.
+/// Returns the configurations to discard.
 fn discards(declared: &Declared, view: &ZoneConfigsView) -> Vec<ZoneTarget> {
     let all_applied = declared.zones.iter().all(|(target, settings)| {
         settings.as_ref().is_ok_and(|it| view.state(target, it) == ZoneState::Applied)
@@ -67,6 +75,11 @@ fn discards(declared: &Declared, view: &ZoneConfigsView) -> Vec<ZoneTarget> {
     if !all_applied || !declared.unreadable.is_empty() {
         return Vec::new();
     }
+    undeclared(declared, view)
+}
+
+/// Returns the operator's configurations that the spec does not declare, children first.
+fn undeclared(declared: &Declared, view: &ZoneConfigsView) -> Vec<ZoneTarget> {
     let ours = view.stored.iter().rev().filter(|(_, it)| it.ours).map(|(target, _)| target);
     ours.filter(|target| !declared.zones.contains_key(target)).cloned().collect()
 }

@@ -13,4 +13,4 @@ pub use self::record::{
     FailedRelease, Lease, LeaseState, RawRecord, ReleaseRecord, SharedRecord, SiteRecord, Stored,
 };
 pub use self::spec::SiteIdentity;
-pub(crate) use self::spec::{digest, own_hosts, shared_fields, violations};
+pub(crate) use self::spec::{PLACEMENT_FIELDS, digest, own_hosts, shared_fields, violations};

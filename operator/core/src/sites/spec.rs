@@ -51,6 +51,9 @@ pub(crate) fn digest(value: &impl Serialize) -> String {
     hex::encode(Sha256::digest(text).get(..8).unwrap_or_default())
 }
 
+/// The [`shared_fields`] from which zone configurations derive.
+pub(crate) const PLACEMENT_FIELDS: [&str; 3] = ["topology", "replication", "databases"];
+
 /// Returns the digest of each field that concerns the whole database.
 pub(crate) fn shared_fields(
     spec: &CrdbClusterSpec,

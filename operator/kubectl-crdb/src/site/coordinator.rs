@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use crdb_api::v1alpha1::CrdbBackupScheduleSpec;
-use crdb_api::{CrdbBackupSchedule, CrdbCluster, CrdbUser, conditions};
+use crdb_api::{CrdbBackupSchedule, CrdbCluster, CrdbClusterSpec, CrdbUser, conditions};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 
@@ -18,6 +18,9 @@ use crate::flags::GlobalFlags;
 use crate::output::warn;
 use crate::progress::Progress;
 use crate::site_status::{self, site_of};
+
+/// The reason of a site that would change zone configurations as the coordinator.
+pub(super) const HANDOVER_BLOCKED: &str = "HandoverBlocked";
 
 /// Runs `site coordinator`.
 pub(super) async fn run(
@@ -75,21 +78,34 @@ pub(super) fn check_succession(
     )))
 }
 
-/// Checks that site `name` has the schedules and users of the coordinator, which gives them up.
+/// Checks that site `name` declares all that the coordinator does, which gives its work up.
 pub(super) async fn check_duties(handles: &[ClusterHandle], name: &str) -> Result<(), Failure> {
     let Some(next) = handles.iter().find(|it| site_of(&it.cluster) == name) else { return Ok(()) };
     let Some(current) = handles.iter().find(|it| it.cluster.is_coordinator()) else {
         warn(&format!(
-            "only the CrdbBackupSchedules and CrdbUsers of site {name} will take effect"
+            "only the spec, CrdbBackupSchedules and CrdbUsers of site {name} will take effect"
         ));
         return Ok(());
     };
-    let differences = Duties::read(next).await?.differences(&Duties::read(current).await?);
+    let mut differences = spec_differences(&next.cluster.spec, &current.cluster.spec);
+    differences.extend(Duties::read(next).await?.differences(&Duties::read(current).await?));
     if differences.is_empty() {
         return Ok(());
     }
     Err(Failure::refused(format!("at site {name}, {}", differences.join("; ")))
         .hint("give both sites the same ones first: only those of the coordinator take effect"))
+}
+
+/// Describes the fields that only the coordinator applies, and in which two specs differ.
+fn spec_differences(a: &CrdbClusterSpec, b: &CrdbClusterSpec) -> Vec<String> {
+    let fields = [
+        ("topology", a.topology != b.topology),
+        ("replication", a.replication != b.replication),
+        ("databases", a.databases != b.databases),
+        ("clusterSettings", a.cluster_settings != b.cluster_settings),
+    ];
+    let differing = fields.into_iter().filter(|(_, differs)| *differs);
+    differing.map(|(field, _)| format!("spec.{field} differs")).collect()
 }
 
 /// The schedules and users of a site.
@@ -159,8 +175,19 @@ pub(super) fn progress(cluster: &CrdbCluster, name: &str) -> Progress {
     {
         return Progress::done("the spec is changed; the site has no live node");
     }
-    let sync = site_status::condition(cluster, conditions::SITES_IN_SYNC);
-    Progress::waiting(sync.map_or("waiting for the operator", |it| &it.message))
+    sync_progress(cluster, &[HANDOVER_BLOCKED], "the specs keep the new coordinator")
+}
+
+/// Follows the condition SitesInSync, and fails at one of the `blocked` reasons. `left` describes
+/// the edit that stays.
+pub(super) fn sync_progress(cluster: &CrdbCluster, blocked: &[&str], left: &str) -> Progress {
+    match site_status::condition(cluster, conditions::SITES_IN_SYNC) {
+        Some(sync) if blocked.contains(&sync.reason.as_str()) => {
+            let hint = format!("{left}, so the operators continue once that is solved");
+            Progress::failed(Failure::refused(&sync.message).hint(hint))
+        }
+        sync => Progress::waiting(sync.map_or("waiting for the operator", |it| &it.message)),
+    }
 }
 
 #[cfg(test)]
@@ -168,6 +195,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::change::tests::cluster_with;
+
+    #[test]
+    fn a_handover_must_not_change_a_zone_configuration() {
+        let pinned = cluster_with("replication: {default: {numReplicas: 5}}", "").spec;
+        assert!(spec_differences(&pinned, &pinned).is_empty());
+        let outdated = cluster_with("", "").spec;
+        assert_eq!(spec_differences(&outdated, &pinned), ["spec.replication differs"]);
+    }
 
     #[test]
     fn a_handover_must_not_change_a_retention_or_a_password() {

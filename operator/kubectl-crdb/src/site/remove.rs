@@ -7,7 +7,7 @@
 use std::process::ExitCode;
 
 use crdb_api::v1alpha1::{DecommissionState, Site, SitePhase, SiteState};
-use crdb_api::{CrdbCluster, CrdbClusterStatus, conditions};
+use crdb_api::{CrdbCluster, CrdbClusterStatus};
 use kube::ResourceExt as _;
 
 use super::{coordinator, specs};
@@ -193,14 +193,8 @@ fn removal_progress(cluster: &CrdbCluster, name: &str) -> Progress {
     if site_status::row(cluster, name).is_some_and(|row| row.phase == SitePhase::Removed) {
         return Progress::done(&format!("site {name} is removed"));
     }
-    match site_status::condition(cluster, conditions::SITES_IN_SYNC) {
-        Some(sync) if sync.reason == "RemovalBlocked" => {
-            Progress::failed(Failure::refused(&sync.message).hint(
-                "the site stays Removed in the specs, so the removal continues once that is solved",
-            ))
-        }
-        sync => Progress::waiting(sync.map_or("waiting for the operator", |it| &it.message)),
-    }
+    let blocked = ["RemovalBlocked", coordinator::HANDOVER_BLOCKED];
+    coordinator::sync_progress(cluster, &blocked, "the site stays Removed in the specs")
 }
 
 #[cfg(test)]

@@ -6,13 +6,16 @@
 //! 2. A remote node is decommissioned only after the tombstone of its site is stored, and only if
 //!    the preflight check allows it. No zone configuration is changed for that.
 //! 3. The CAs of a removed site stay retired, even if its name is added again.
+//! 4. A handover changes no zone configuration that its predecessor would have kept. An outdated
+//!    manifest could otherwise lift the constraints that keep data in its region.
 
 use crdb_api::v1alpha1::{Membership, MultiCluster, Profile, RemovalVerdict};
 
 use crate::observed::{Observed, Records, RemoteMember, fingerprints};
 use crate::plan::{RecordWrite, RemovalStep, SitesPlan};
+use crate::planner::zone_configs::changed_targets;
 use crate::reason::Reason;
-use crate::sites::{RawRecord, SharedRecord, SiteRecord};
+use crate::sites::{PLACEMENT_FIELDS, RawRecord, SharedRecord, SiteRecord, shared_fields};
 use crate::validate::Desired;
 
 /// Returns the other sites that have a live node.
@@ -25,6 +28,7 @@ pub(super) fn voters(observed: &Observed) -> impl Iterator<Item = (&String, &Sit
 
 /// Returns the write that makes this site the coordinator, or notes why the declared one is not.
 pub(super) fn claim(
+    desired: &Desired,
     spec: &MultiCluster,
     observed: &Observed,
     records: &Records,
@@ -41,12 +45,41 @@ pub(super) fn claim(
         None if !is_confirmed && *current == spec.site => Some("it has a live node".to_owned()),
         None => (!is_confirmed).then(|| format!("site {current} is back, or is listed as Removed")),
     };
-    let until = obstacle.as_deref().unwrap_or("its operator has seen that all sites agree");
+    let obstacle = obstacle.map(|until| (Reason::CoordinatorPending, until));
+    let obstacle = obstacle.or_else(|| placement_obstacle(desired, spec, observed, records));
+    let unseen = (Reason::CoordinatorPending, "its operator has seen that all sites agree".into());
+    let (reason, until) = obstacle.as_ref().unwrap_or(&unseen);
     let text = format!("site {wanted} becomes the coordinator once {until}");
-    plan.findings.insert(0, (Reason::CoordinatorPending, text));
+    plan.findings.insert(0, (*reason, text));
     let body = SharedRecord { coordinator: wanted.clone(), ..records.shared.body.clone() };
     let write = RecordWrite { record: records.shared.replaced("", &body), requires_health: false };
     (obstacle.is_none() && *wanted == spec.site).then_some(write)
+}
+
+/// Returns the event for which this site must wait because its handover would change placement.
+fn placement_obstacle(
+    desired: &Desired,
+    spec: &MultiCluster,
+    observed: &Observed,
+    records: &Records,
+) -> Option<(Reason, String)> {
+    let current = &records.shared.body.coordinator;
+    let former = records.sites.get(current).filter(|_| spec.coordinator == spec.site)?;
+    let own = shared_fields(&desired.spec, spec);
+    if PLACEMENT_FIELDS.iter().all(|field| own.get(*field) == former.body.spec.get(*field)) {
+        return None;
+    }
+    // The spec of a lost site is unknown, but its effect is in the database.
+    let Some(view) = &observed.zone_configs else {
+        return Some((Reason::CoordinatorPending, "it has read the zone configurations".into()));
+    };
+    let changed = changed_targets(&desired.spec, view);
+    let list = Vec::from_iter(changed.iter().take(ZONES_MAX).map(ToString::to_string)).join(", ");
+    let until = format!(
+        "its spec has the zone configurations that site {current} has put into effect. It would \
+         change {list}; 'kubectl crdb zones show' lists them"
+    );
+    (!changed.is_empty()).then_some((Reason::HandoverBlocked, until))
 }
 
 /// Sets and clears tombstones as the spec says, and decommissions the nodes of removed sites.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use self::world::{BROKEN, Site, World, object};
 use crate::Limits;
-use crate::observed::{NodeResponse, RangeCounts, Records};
+use crate::observed::{NodeResponse, RangeCounts, Records, StoredZoneConfig};
 use crate::plan::Step;
 use crate::planner::plan;
 use crate::sites::{Lease, LeaseState, RawRecord};
@@ -202,6 +202,37 @@ fn only_the_site_that_all_name_writes_shared_state() {
     world.edit_all(&patch("eu"));
     world.run(60);
     assert_eq!(writers(&world), [0, 1, 0]);
+}
+
+#[test]
+fn a_handover_changes_no_zone_configuration() {
+    let pinned = json!({"constraints": [{"all": ["+region=eu"]}]});
+    let patch = |coordinator: &str, settings: Option<&Value>| {
+        let mut configs = Vec::from_iter(settings.cloned());
+        configs.iter_mut().for_each(|it| it["target"] = json!("DATABASE shop"));
+        json!({"multiCluster": {"coordinator": coordinator}, "replication": {"zoneConfigs": configs}})
+    };
+    let mut world = World::new(0);
+    let stored =
+        StoredZoneConfig { settings: serde_json::from_value(pinned.clone()).unwrap(), ours: true };
+    world.zone_configs.stored.insert("DATABASE shop".parse().unwrap(), stored);
+    for outdated in [None, Some(json!({"numReplicas": 3}))] {
+        world.edit_all(&patch("eu", Some(&pinned)));
+        world.sites[1].patch = patch("eu", outdated.as_ref());
+        world.run(60);
+        let found = condition(&world.sites[1], SITES_IN_SYNC);
+        assert!(found.starts_with("HandoverBlocked") && found.contains("DATABASE shop"), "{found}");
+        assert!(world.sites[1].plan.sites.is_follower);
+    }
+    // The specs differ, but not in their effect.
+    world.sites[1].patch = patch("eu", Some(&pinned));
+    world.sites[1].patch["databases"] = json!([{"name": "app"}]);
+    world.run(60);
+    assert!(!world.sites[1].plan.sites.is_follower);
+    // A change that the former coordinator declares too is no surprise.
+    world.edit_all(&patch("ap", None));
+    world.run(60);
+    assert_eq!(world.sites[2].plan.zone_configs.discards.len(), 1);
 }
 
 #[test]

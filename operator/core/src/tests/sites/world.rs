@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::Limits;
 use crate::observed::{
     ClusterView, ImageCheck, MemberView, NodeResponse, NodeSecurity, Observed, PodView,
-    RangeCounts, Records, RemoteMember, SlotView, time_of,
+    RangeCounts, Records, RemoteMember, SlotView, ZoneConfigsView, time_of,
 };
 use crate::outcome::Outcome;
 use crate::plan::{Plan, Step};
@@ -127,6 +127,8 @@ pub(super) struct World {
     pub(super) finalized_by: Option<&'static str>,
     /// The records, each with the time of its write.
     pub(super) records: BTreeMap<String, (RawRecord, i64)>,
+    /// The zone configurations in the database. No plan changes them.
+    pub(super) zone_configs: ZoneConfigsView,
     /// The writes whose calls have timed out, and that may still arrive.
     late: Vec<RawRecord>,
     random: u64,
@@ -136,9 +138,16 @@ pub(super) struct World {
 impl World {
     /// Returns sites that have found each other.
     pub(super) fn new(seed: u64) -> World {
-        let (sites, records, late) = (NAMES.map(Site::new), BTreeMap::new(), Vec::new());
-        let mut world =
-            World { seed, sites, finalized_by: None, records, late, random: seed, now: 1000 };
+        let mut world = World {
+            seed,
+            sites: NAMES.map(Site::new),
+            finalized_by: None,
+            records: BTreeMap::new(),
+            zone_configs: ZoneConfigsView::default(),
+            late: Vec::new(),
+            random: seed,
+            now: 1000,
+        };
         world.run(60);
         world
     }
@@ -256,6 +265,7 @@ impl World {
             };
             observed.sites.records = Records::decode(self.records.values().map(aged)).ok();
             observed.responses.insert(slot.clone(), self.response(site, &slot));
+            observed.zone_configs = Some(self.zone_configs.clone());
         }
         observed
     }
