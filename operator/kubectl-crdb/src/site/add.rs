@@ -120,6 +120,7 @@ async fn introduce(
     // A repeated command may list the new site in --contexts too.
     let uid = existing.as_ref().and_then(|it| it.uid());
     handles.retain(|it| site_of(&it.cluster) != name || it.cluster.uid() != uid);
+    specs::check_none_removed(&contexts::clusters(&handles))?;
     specs::check_complete(&handles, |site| site == name)?;
     let cluster = new_site(&contexts::clusters(&handles), existing.as_deref(), args)?;
     let stale = staleness::warning(&client, &cluster).await;

@@ -30,6 +30,7 @@ pub(super) async fn run(
 ) -> Result<ExitCode, Failure> {
     let (mut handles, flags) = (args.sites.find(global).await?, &args.change_flags);
     let clusters = contexts::clusters(&handles);
+    specs::check_none_removed(&clusters)?;
     // Only live sites have to agree, so that the work can be taken from one that is cut off.
     specs::check_complete(&handles, |site| specs::is_down(&clusters, site))?;
     check(&clusters, name)?;

@@ -43,6 +43,7 @@ pub(super) async fn run(global: &GlobalFlags, args: &RemoveArgs) -> Result<ExitC
     handles.retain(|it| !args.site_is_dead || site_of(&it.cluster) != name);
     let mut survivors = contexts::clusters(&handles);
     survivors.retain(|it| site_of(it) != name);
+    specs::check_none_removed(&survivors)?;
     check(&survivors, args)?;
     if let Some(next) = &args.coordinator {
         Box::pin(coordinator::check_duties(&handles, next)).await?;

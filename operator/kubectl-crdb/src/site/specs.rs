@@ -36,6 +36,19 @@ pub(super) fn check_complete(
     .hint("list the contexts of all sites in --contexts"))
 }
 
+/// Refuses the object of a site that another lists as Removed. A lost site that has returned
+/// still calls itself Active, and an edit would spread that.
+pub(super) fn check_none_removed(clusters: &[&CrdbCluster]) -> Result<(), Failure> {
+    let mut sites = clusters.iter().map(|it| site_of(it));
+    let removal = sites.find_map(|site| {
+        clusters.iter().find(|it| is_removed(&[it], site)).map(|it| (site_of(it), site))
+    });
+    removal.map_or(Ok(()), |(witness, site)| {
+        Err(Failure::refused(format!("site {witness} lists site {site} as Removed"))
+            .hint("leave a removed site out of --contexts"))
+    })
+}
+
 pub(super) fn check_current(handle: &ClusterHandle) -> Result<(), Failure> {
     handle.stale.as_ref().map_or(Ok(()), |it| Err(at_site(&handle.cluster, Failure::refused(it))))
 }
@@ -110,4 +123,22 @@ pub(super) fn print_manifests(
         Output::Name => manifests.iter().map(|it| cluster::object_name(it) + "\n").collect(),
         _ => manifests.iter().map(document).collect::<Result<String, Failure>>()?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_api::v1alpha1::SiteState;
+
+    use super::*;
+    use crate::site_status::tests::site;
+
+    #[test]
+    fn a_removed_site_that_has_returned_takes_no_part_in_an_edit() {
+        let (mut us, eu) = (site("us"), site("eu"));
+        assert!(check_none_removed(&[&us, &eu]).is_ok());
+        us.spec.multi_cluster.as_mut().unwrap().sites[1].state = SiteState::Removed;
+        let failure = check_none_removed(&[&us, &eu]).unwrap_err();
+        assert_eq!(failure.to_string(), "site us lists site eu as Removed");
+        assert!(check_none_removed(&[&us]).is_ok());
+    }
 }
