@@ -4,6 +4,7 @@
 //! check ─ ask ─ create the object ─ wait for its CA ─ edit all objects ─ wait until it has joined
 //! ```
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use crdb_api::v1alpha1::{
@@ -73,6 +74,11 @@ fn check_running(cluster: &CrdbCluster) -> Result<&str, Failure> {
 /// Plans the conversion of a cluster into the first site.
 fn conversion(cluster: &CrdbCluster, site: &EntryFlags) -> Result<Change, Failure> {
     let (name, id) = (cluster.name_any(), check_running(cluster)?.to_owned());
+    // The id is recorded before the bootstrap, which an object with clusterID would never run.
+    if site_status::condition(cluster, conditions::INITIALIZED).is_none_or(|it| it.status != "True")
+    {
+        return Err(Failure::refused(format!("{name} is not initialized yet")));
+    }
     if let Some(spec) = &cluster.spec.multi_cluster {
         if spec.site != site.name {
             return Err(Failure::usage(format!("{name} is already site {}", spec.site))
@@ -80,11 +86,6 @@ fn conversion(cluster: &CrdbCluster, site: &EntryFlags) -> Result<Change, Failur
         }
         site.entry(spec.entry(&site.name))?;
         return specs::plan(cluster, |spec| spec.cluster_id = Some(id));
-    }
-    // The id is recorded before the bootstrap, which an object with clusterID would never run.
-    if site_status::condition(cluster, conditions::INITIALIZED).is_none_or(|it| it.status != "True")
-    {
-        return Err(Failure::refused(format!("{name} is not initialized yet")));
     }
     if let Some(pool) = crate::change::ephemeral_pool(&cluster.spec) {
         let text = format!("pool {pool} has ephemeral storage, so a restart would lose its data");
@@ -255,6 +256,7 @@ fn new_site(
         return Err(Failure::refused(conflict));
     }
     if let Some(existing) = existing {
+        check_pools(existing, &args.pool)?;
         return Ok(existing.clone());
     }
     check_release(base)?;
@@ -273,6 +275,21 @@ fn new_site(
     spec.decommission.clear();
     spec.maintenance.clear();
     Ok(CrdbCluster::new(&base.name_any(), spec))
+}
+
+/// Checks that the pools of a repeated command are those of the object that it has created.
+fn check_pools(existing: &CrdbCluster, pools: &[Pool]) -> Result<(), Failure> {
+    let outline = |pools: &[Pool]| {
+        let each =
+            pools.iter().map(|it| (it.name.clone(), it.region.clone(), it.zone.clone(), it.nodes));
+        BTreeSet::from_iter(each)
+    };
+    if pools.is_empty() || outline(pools) == outline(&existing.spec.pools) {
+        return Ok(());
+    }
+    let site = site_of(existing);
+    Err(Failure::refused(format!("site {site} exists, and its pools differ from the flags"))
+        .hint("leave --pool out, or edit spec.pools of its object first"))
 }
 
 /// Checks that the declared release has passed its canary, because a new site starts with it.
@@ -406,6 +423,14 @@ mod tests {
             assert!(check_release(&upgrading("version: v0.1.0", phase)).is_ok(), "{phase}");
         }
         assert!(check_release(&upgrading("version: v0.2.0", "Rolling")).is_ok());
+    }
+
+    #[test]
+    fn a_repeated_command_must_name_the_same_pools() {
+        let mut eu = site("eu");
+        eu.spec.pools = vec![entry::pool("a=eu/x:1").unwrap()];
+        let passes = |pool| add(&format!("eu --pool {pool}"), Some(&eu)).is_ok();
+        assert_eq!(["a=eu/x:1", "a=eu/x:2", "a=ap/x:1"].map(passes), [true, false, false]);
     }
 
     #[test]
