@@ -20,10 +20,11 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use crate::database::Database;
-use crate::fixture::{Fixture, spec};
+use crate::fixture::{Fixture, Plugin, spec};
 use crate::kubelet::backdate_ready;
 
 const MACHINE: &str = "machine-of-recovery";
+const STEP_POD: &str = "prod-a-1-recovery";
 const RECOVER: [&str; 4] = ["recover", "n2", "n3", "-y"];
 
 #[derive(Default)]
@@ -157,19 +158,25 @@ async fn lose_two_machines(fixture: &Fixture) -> Result<()> {
     outage.await.map(drop)
 }
 
-/// Runs the plugin, and ends the drain of the nodes early when it stops the cluster.
+/// Ends the drain of the nodes early, once the plugin has stopped the cluster.
+async fn end_drain(fixture: &Fixture, plugin: &Plugin) -> Result<()> {
+    plugin.wait_for_output("the nodes end their sessions").await?;
+    let long_ago =
+        json!({"status": {"power": {"state": "Draining", "since": "2020-01-01T00:00:00Z"}}});
+    let draining = fixture.wait("prod", "draining", |status| {
+        status.power.as_ref().is_some_and(|it| it.state == PowerState::Draining)
+    });
+    draining.await?;
+    let (clusters, params) = (fixture.api::<CrdbCluster>(), PatchParams::default());
+    clusters.patch_status("prod", &params, &Patch::Merge(long_ago)).await?;
+    Ok(())
+}
+
+/// Runs the plugin, which `drains` the nodes unless it refuses or continues a recovery.
 async fn recover(fixture: &Fixture, drains: bool) -> Result<(Option<i32>, String)> {
     let plugin = fixture.start_plugin(&RECOVER)?;
     if drains {
-        plugin.wait_for_output("the nodes end their sessions").await?;
-        let long_ago =
-            json!({"status": {"power": {"state": "Draining", "since": "2020-01-01T00:00:00Z"}}});
-        let draining = fixture.wait("prod", "draining", |status| {
-            status.power.as_ref().is_some_and(|it| it.state == PowerState::Draining)
-        });
-        draining.await?;
-        let (clusters, params) = (fixture.api::<CrdbCluster>(), PatchParams::default());
-        clusters.patch_status("prod", &params, &Patch::Merge(long_ago)).await?;
+        end_drain(fixture, &plugin).await?;
     }
     plugin.finish().await
 }
@@ -190,6 +197,27 @@ async fn the_record_of_an_interrupted_recovery_does_not_stop_a_healthy_cluster()
     let (code, output) = fixture.plugin(&RECOVER).await?;
     ensure!(code == Some(3) && output.contains("n2 (prod-a-2) still answers"), "{output}");
     ensure!(power(&fixture).await? == Power::Running);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_failed_command_does_not_start_the_cluster_that_another_is_recovering() -> Result<()> {
+    let mut fixture = Fixture::new("two-recoveries").await?;
+    fixture.run(&[])?;
+    fixture.create("prod", spec(&[("a", 3)])).await?;
+    fixture.settled("prod").await?;
+    lose_two_machines(&fixture).await?;
+    // No kubelet runs the steps, so the command waits until its pod is deleted.
+    let plugin = fixture.start_plugin(&RECOVER)?;
+    end_drain(&fixture, &plugin).await?;
+    let pods = fixture.api::<Pod>();
+    fixture.until("the step has its pod", async || Ok(pods.get(STEP_POD).await?)).await?;
+    let confirmed = Patch::Merge(json!({"data": {"confirmed": "true"}}));
+    fixture.api::<ConfigMap>().patch("prod-recovery", &PatchParams::default(), &confirmed).await?;
+    pods.delete(STEP_POD, &DeleteParams::default().grace_period(0)).await?;
+    let (code, output) = plugin.finish().await?;
+    ensure!(code == Some(1) && output.contains("the cluster stays stopped"), "{output}");
+    ensure!(power(&fixture).await? == Power::Stopped);
     Ok(())
 }
 

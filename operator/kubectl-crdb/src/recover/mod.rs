@@ -98,17 +98,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &RecoverArgs) -> Result<Exit
         site.record.create().await?;
     }
     if let Err(failure) = Box::pin(recovery.recover()).await {
-        if recovery.record()?.is_confirmed() {
-            let first = if dead.is_empty() { "" } else { "stop any pod of a dead site, and " };
-            let hint =
-                format!("the cluster stays stopped; {first}run the same command to continue");
-            return Err(failure.hint(hint));
-        }
-        note("no volume was changed; starting the cluster again");
-        if let Err(second) = Box::pin(recovery.end()).await {
-            output::warn(&format!("{second}; run the same command to continue"));
-        }
-        return Err(failure);
+        return Err(Box::pin(recovery.give_up(failure)).await);
     }
     Box::pin(recovery.end()).await?;
     for command in sites::removals(&clusters, &dead) {
@@ -310,6 +300,32 @@ impl Recovery<'_> {
             args.push(format!("{FILES_PATH}/{file}"));
         }
         self.step(planner, first).run(args, &files).await
+    }
+
+    /// Starts the cluster again after a failure, unless this command or another has confirmed a
+    /// plan. Returns the error to report.
+    async fn give_up(&mut self, failure: Failure) -> Failure {
+        let undo = async {
+            if self.record()?.is_confirmed() || !self.record()?.cancel().await? {
+                return Ok(false);
+            }
+            note("no volume was changed; starting the cluster again");
+            Box::pin(self.end()).await.map(|()| true)
+        };
+        match undo.await {
+            Ok(true) => failure,
+            Ok(false) => {
+                let has_dead_sites = !self.args.dead_sites.is_empty();
+                let first = if has_dead_sites { "stop any pod of a dead site, and " } else { "" };
+                failure.hint(format!(
+                    "the cluster stays stopped; {first}run the same command to continue"
+                ))
+            }
+            Err(second) => {
+                output::warn(&format!("{second}; run the same command to continue"));
+                failure
+            }
+        }
     }
 
     /// Removes the pods, starts the cluster, and then deletes the records.

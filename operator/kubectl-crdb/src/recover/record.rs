@@ -14,6 +14,7 @@ use crate::failure::Failure;
 pub(super) const PLAN_FILE: &str = "plan.json";
 const LOST_KEY: &str = "lost";
 const CONFIRMED_KEY: &str = "confirmed";
+const CANCELLED_KEY: &str = "cancelled";
 const APPLIED_KEY: &str = "applied";
 /// The value of the component label on the objects of a recovery.
 const COMPONENT: &str = "recovery";
@@ -115,6 +116,23 @@ impl Record {
 
     pub(super) async fn mark_applied(&mut self) -> Result<(), Failure> {
         self.set(APPLIED_KEY, "true".to_owned()).await
+    }
+
+    /// Gives the recovery up, and returns false if another command has confirmed a plan meanwhile.
+    /// The write fails any confirmation that is still to come.
+    pub(super) async fn cancel(&mut self) -> Result<bool, Failure> {
+        let found = self.api.get_opt(self.name()).await;
+        let Some(object) = found.map_err(|error| Failure::request("read a ConfigMap", &error))?
+        else {
+            return Ok(true);
+        };
+        self.object = object;
+        if self.is_confirmed() {
+            return Ok(false);
+        }
+        // A value that never repeats, because an unchanged object keeps its resource version.
+        let version = self.object.resource_version().unwrap_or_default();
+        self.set(CANCELLED_KEY, version).await.map(|()| true)
     }
 
     async fn set(&mut self, key: &str, value: String) -> Result<(), Failure> {
