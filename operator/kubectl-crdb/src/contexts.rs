@@ -117,6 +117,14 @@ pub(crate) fn clusters(handles: &[ClusterHandle]) -> Vec<&CrdbCluster> {
     handles.iter().map(|it| &it.cluster).collect()
 }
 
+/// Warns that a command leaves the sites unchanged that are not among `clusters`.
+pub(crate) fn warn_of_missing(clusters: &[&CrdbCluster]) {
+    let missing = Vec::from_iter(site_status::missing(clusters)).join(", ");
+    if !missing.is_empty() {
+        output::warn(&format!("this does not change site {missing}; --contexts changes several"));
+    }
+}
+
 /// Returns each unordered pair of items.
 pub(crate) fn pairs<T>(items: &[T]) -> impl Iterator<Item = (&T, &T)> {
     items.iter().enumerate().flat_map(|(at, a)| items.iter().skip(at + 1).map(move |b| (a, b)))

@@ -8,9 +8,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 
 use crate::change::{self, Change};
+use crate::cluster::ClusterHandle;
 use crate::contexts::{self, SitesChangeFlags};
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
+use crate::output::warn;
 use crate::progress::Progress;
 use crate::site::specs::is_down;
 use crate::site_status;
@@ -25,6 +27,7 @@ pub(crate) async fn run(
     // If all sites ask, a refusal lasts only until the operators have seen each other's requests.
     let clusters = contexts::clusters(&handles);
     let is_partial = site_status::missing(&clusters).iter().any(|it| !is_down(&clusters, it));
+    contexts::warn_of_missing(&clusters);
     let refusal = |cluster: &CrdbCluster| {
         let refused =
             stop_obstacle(cluster).filter(|it| is_partial && it.reason == "StopRefused")?;
@@ -37,7 +40,10 @@ pub(crate) async fn run(
     .await;
     if result.is_err() && handles.iter().any(|it| refusal(&it.cluster).is_some()) {
         // A pending request would otherwise stop its site unexpectedly later.
-        handles.retain(|it| it.cluster.status.as_ref().and_then(summary).is_none());
+        let is_stopping = |it: &ClusterHandle| it.cluster.status.as_ref().and_then(summary).is_some();
+        for stopped in handles.extract_if(.., |it| is_stopping(it)) {
+            warn(&format!("site {} stays stopped", site_status::site_of(&stopped.cluster)));
+        }
         contexts::send(&mut handles, flags, |cluster| plan(cluster, Power::Running)).await?;
     }
     result
@@ -61,7 +67,10 @@ fn plan(cluster: &CrdbCluster, power: Power) -> Result<Change, Failure> {
         ))
         .hint("move the data to a pool with volumes, or delete the cluster"));
     }
-    let name = cluster.name_any();
+    let name = match site_status::site_of(cluster) {
+        "" => cluster.name_any(),
+        site => format!("site {site}"),
+    };
     let question = stops.then(|| {
         format!("Stop every node of {name}? It serves no clients until it is started again.")
     });
@@ -110,6 +119,8 @@ mod tests {
         assert!(show("", Power::Stopped).starts_with("set spec.power to \"Stopped\"; Stop every"));
         assert_eq!(show("power: Stopped", Power::Running), "set spec.power to \"Running\"");
         assert_eq!(show("power: Stopped", Power::Stopped), "");
+        let site = show_plan(plan(&site_status::tests::site("eu"), Power::Stopped));
+        assert!(site.contains("Stop every node of site eu?"), "{site}");
         let ephemeral = "nodeDefaults: {storage: {ephemeral: true}}";
         assert!(show(ephemeral, Power::Stopped).starts_with("exit 3: pool a has ephemeral"));
     }

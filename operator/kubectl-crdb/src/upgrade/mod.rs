@@ -22,7 +22,7 @@ use crate::contexts::{self, SitesChangeFlags};
 use crate::failure::Failure;
 use crate::flags::{GlobalFlags, PrintFlags};
 use crate::watch::print_cluster;
-use crate::{cluster, output, site_status, staleness};
+use crate::{cluster, site_status, staleness};
 
 /// Flags of `upgrade`.
 #[derive(Debug, Clone, Args)]
@@ -110,9 +110,8 @@ async fn execute(
 ) -> Result<ExitCode, Failure> {
     let (mut handles, flags) = (args.sites.find(global).await?, &args.change_flags);
     let clusters = contexts::clusters(&handles);
-    let missing = Vec::from_iter(site_status::missing(&clusters)).join(", ");
-    if !missing.is_empty() && goal != Goal::Finalized {
-        output::warn(&format!("this does not change site {missing}; --contexts changes several"));
+    if goal != Goal::Finalized {
+        contexts::warn_of_missing(&clusters);
     }
     let joint = sites::JointPlan::new(&clusters, &plan, goal)?;
     contexts::apply(&mut handles, flags, |cluster| joint.change(cluster, &plan)).await?;
