@@ -47,5 +47,7 @@ pub use relocate::{Priority, Relocation, priority};
 pub use span_config::{Conjunction, Constraint, SpanConfig, SpanConfigs};
 pub use store::{StoreInfo, StoreStatus};
 pub use survival::critical_localities;
-pub use target::{RECOVERY_GENERATION_STEP, live_voters_min, replica_target, voter_target};
+pub use target::{
+    RECOVERY_GENERATION_STEP, live_voters_min, recovered_replica, replica_target, voter_target,
+};
 pub use weight::{Weight, is_load_local};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crdb_keys::NodeId;
-use crdb_proto::kv::RangeDescriptor;
+use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 
 use crate::{SpanConfig, StoreInfo};
 
@@ -32,6 +32,13 @@ pub fn replica_target(range: &RangeDescriptor, stores: &[StoreInfo], config: &Sp
 /// The step by which a recovery from a lost quorum raises the generation of a range. Splits pass
 /// the generation on, and no range reaches it by itself.
 pub const RECOVERY_GENERATION_STEP: u64 = 1_000_000;
+
+/// Returns the replica with which a recovery continued a range, or the one that it was split off.
+/// Only such a replica has a multiple of [`RECOVERY_GENERATION_STEP`] as its id.
+#[must_use]
+pub fn recovered_replica(range: &RangeDescriptor) -> Option<&ReplicaDescriptor> {
+    range.replicas.iter().find(|it| it.replica_id.is_multiple_of(RECOVERY_GENERATION_STEP))
+}
 
 /// Returns the number of live voters below which `range` is under-replicated. It follows the
 /// configuration even if there are too few nodes to meet it, except in a single-node cluster. The

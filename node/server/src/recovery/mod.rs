@@ -43,6 +43,5 @@ pub use info::SurvivorInfo;
 pub(crate) use journal::{Fence, Journal, Stage};
 pub use plan::Plan;
 pub use planner::make_plan;
-pub(crate) use planner::recovered_replica;
 pub use probe::check_lost_nodes_are_down;
 pub use survivor::{Applicability, Survivor};

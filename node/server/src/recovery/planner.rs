@@ -21,7 +21,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_keys::{Key, NodeId, Span, layout};
-use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
+use crdb_proto::kv::ReplicaType;
 use crdb_settings::Version;
 
 use super::error::RecoveryError;
@@ -36,12 +36,6 @@ const GENERATION_STEP: u64 = crdb_allocator::RECOVERY_GENERATION_STEP;
 const ID_STEP: u64 = 1_000;
 /// New node ids continue after a multiple of this number, at least half of it above the known ones.
 const NODE_ID_STEP: u32 = 100;
-
-/// Returns the replica with which a recovery continued a range, or the one that it was split off.
-/// Only such a replica has a multiple of [`GENERATION_STEP`] as its id.
-pub(crate) fn recovered_replica(range: &RangeDescriptor) -> Option<&ReplicaDescriptor> {
-    range.replicas.iter().find(|it| it.replica_id.is_multiple_of(GENERATION_STEP))
-}
 
 /// A replica in a surviving store.
 #[derive(Clone, Copy)]

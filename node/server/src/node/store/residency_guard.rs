@@ -6,14 +6,13 @@
 
 use std::sync::Arc;
 
-use crdb_allocator::StoreInfo;
+use crdb_allocator::{StoreInfo, recovered_replica};
 use crdb_keys::{Key, NodeId, RangeId, layout};
 use crdb_proto::kv::{self, BatchRequest, request};
 
 use super::engine::DiskStore;
 use crate::cluster_view::ClusterView;
 use crate::node::span_configs::LatestSpanConfigs;
-use crate::recovery::recovered_replica;
 
 /// The check of writes to recovered ranges.
 pub(crate) struct ResidencyGuard {
