@@ -19,7 +19,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crdb_allocator::{SpanConfigs, StoreInfo};
+use crdb_allocator::{SpanConfigs, StoreInfo, recovered_replica};
 use crdb_keys::{Span, layout};
 use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
@@ -315,7 +315,8 @@ impl PlacementWait {
 }
 
 /// Whether rows that are written to `span` reach only allowed stores. If no store is allowed, the
-/// replicas stay where they are, and there is nothing to wait for.
+/// replicas stay where they are, and there is nothing to wait for, unless a recovery has put one
+/// there: such a range refuses rows.
 pub(crate) fn is_placed(
     span: &Span,
     ranges: &[RangeInfo],
@@ -323,14 +324,17 @@ pub(crate) fn is_placed(
     configs: &SpanConfigs,
 ) -> bool {
     let config = configs.at(&span.start);
-    if !config.excludes_stores()
-        || !stores.iter().any(|it| !it.decommissioning && config.allows_voter(it))
-    {
+    if !config.excludes_stores() {
         return true;
     }
     let allowed = |id: u32| stores.iter().any(|it| it.store_id.get() == id && config.allows(it));
     let first = ranges.partition_point(|range| *range.end() <= span.start);
-    ranges.iter().skip(first).take_while(|range| range.overlaps(span)).all(|range| {
+    let mut ranges = ranges.iter().skip(first).take_while(|range| range.overlaps(span));
+    if !stores.iter().any(|it| !it.decommissioning && config.allows_voter(it)) {
+        let mut recovered = ranges.filter_map(|range| recovered_replica(&range.descriptor));
+        return recovered.all(|it| allowed(it.store_id));
+    }
+    ranges.all(|range| {
         range.status.is_some() && range.descriptor.replicas.iter().all(|it| allowed(it.store_id))
     })
 }
@@ -345,4 +349,32 @@ fn not_placed_error(object: &ZoneObject) -> SqlError {
     SqlError::new(SqlState::LOCK_NOT_AVAILABLE, message)
         .with_detail("No row was copied, because it would have been stored on other nodes.")
         .with_hint("The table is unchanged; repeat the statement when these nodes are live.")
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_allocator::{Conjunction, Constraint, RECOVERY_GENERATION_STEP, SpanConfig};
+    use crdb_keys::NodeId;
+    use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
+
+    use super::*;
+
+    #[test]
+    fn without_an_allowed_store_only_a_recovered_range_is_awaited() {
+        let eu = Constraint { prohibited: false, key: "region".into(), value: "eu".into() };
+        let constraints = vec![Conjunction { replicas: None, constraints: vec![eu] }];
+        let configs = SpanConfigs::new(SpanConfig { constraints, ..SpanConfig::default() }, []);
+        let span = layout::table_span(100);
+        let is_placed = |replica_id| {
+            let descriptor = RangeDescriptor {
+                start_key: span.start.clone(),
+                end_key: span.end.clone(),
+                replicas: vec![ReplicaDescriptor { store_id: 1, replica_id, ..Default::default() }],
+                ..RangeDescriptor::default()
+            };
+            let ranges = [RangeInfo { descriptor, status: None }];
+            is_placed(&span, &ranges, &[StoreInfo::empty(NodeId(1))], &configs)
+        };
+        assert_eq!([1, RECOVERY_GENERATION_STEP].map(is_placed), [true, false]);
+    }
 }

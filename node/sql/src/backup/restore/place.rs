@@ -117,6 +117,7 @@ fn not_placed_error(table: &str) -> SqlError {
         "the ranges for table \"{table}\" have not reached the nodes that its constraints allow"
     );
     SqlError::new(SqlState::LOCK_NOT_AVAILABLE, message).with_hint(
-        "No row was stored on other nodes. Repeat the restore when these nodes are live.",
+        "No row was stored on other nodes. Repeat the restore when these nodes are live, or \
+         WITH skip_zone_configs.",
     )
 }
