@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
-use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
 
 use crate::failure::{Failure, causes};
@@ -22,14 +22,25 @@ pub(crate) async fn connect(global: &GlobalFlags) -> Result<(Client, String), Fa
     Ok((client, namespace))
 }
 
-/// Returns the namespace of the context in use, if there is such a context.
-pub(crate) async fn default_namespace(global: &GlobalFlags) -> Option<String> {
-    config(global).await.ok().map(|config| config.default_namespace)
+/// Returns the namespace that a context declares, or else the one that the context in use does.
+pub(crate) fn declared_namespace(global: &GlobalFlags, context: &str) -> Option<String> {
+    namespace_in(&read_kubeconfig(global).ok()?, context, global.context.as_deref())
+}
+
+fn namespace_in(file: &Kubeconfig, context: &str, in_use: Option<&str>) -> Option<String> {
+    let in_use = in_use.or(file.current_context.as_deref());
+    [Some(context), in_use].into_iter().flatten().find_map(|name| {
+        let context = file.contexts.iter().find(|it| it.name == name)?.context.as_ref()?;
+        context.namespace.clone().filter(|it| !it.is_empty())
+    })
+}
+
+fn read_kubeconfig(global: &GlobalFlags) -> Result<Kubeconfig, KubeconfigError> {
+    global.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from)
 }
 
 async fn config(global: &GlobalFlags) -> Result<Config, String> {
-    let read = global.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from);
-    let file = match read {
+    let file = match read_kubeconfig(global) {
         Ok(file) => file,
         Err(error) if global.kubeconfig.is_some() || global.context.is_some() => {
             return Err(causes(&error));
@@ -84,6 +95,17 @@ fn proxy_uri(text: &str) -> Result<Uri, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_context_keeps_its_own_namespace() {
+        let text = "{current-context: here, contexts: [\
+            {name: here, context: {cluster: c, namespace: staging}}, \
+            {name: us, context: {cluster: c, namespace: prod}}, {name: eu, context: {cluster: c}}]}";
+        let file = Kubeconfig::from_yaml(text).unwrap();
+        let cases = [("us", None), ("eu", None), ("eu", Some("us"))];
+        let found = cases.map(|(context, in_use)| namespace_in(&file, context, in_use).unwrap());
+        assert_eq!(found, ["prod", "staging", "prod"]);
+    }
 
     #[test]
     fn no_proxy_is_matched_against_the_server() {

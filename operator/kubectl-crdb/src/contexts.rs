@@ -44,11 +44,9 @@ impl Context {
     }
 
     /// Returns the global flags that select this context.
-    pub(crate) async fn flags(&self, global: &GlobalFlags) -> GlobalFlags {
-        let namespace = match self.namespace.as_ref().or(global.namespace.as_ref()) {
-            Some(namespace) => Some(namespace.clone()),
-            None => client::default_namespace(global).await,
-        };
+    pub(crate) fn flags(&self, global: &GlobalFlags) -> GlobalFlags {
+        let named = self.namespace.clone().or_else(|| global.namespace.clone());
+        let namespace = named.or_else(|| client::declared_namespace(global, &self.name));
         GlobalFlags { context: Some(self.name.clone()), namespace, ..global.clone() }
     }
 
@@ -89,7 +87,7 @@ impl ContextFlags {
         let (mut handles, mut failures) = (Vec::<ClusterHandle>::new(), Vec::new());
         for context in &self.contexts {
             let name = handles.first().map(|it| it.cluster.name_any());
-            let flags = context.flags(global).await;
+            let flags = context.flags(global);
             let finding = Box::pin(cluster::find(&flags, name.as_deref()));
             let found = tokio::time::timeout(READ_TIMEOUT, finding).await;
             match found.unwrap_or_else(|_| Err(Failure::new("the API server does not answer"))) {

@@ -114,7 +114,7 @@ async fn introduce(
 ) -> Result<ExitCode, Failure> {
     let (name, flags) = (args.site.name.as_str(), &args.flags.change_flags);
     let object = handles.first().map(|it| it.cluster.name_any()).unwrap_or_default();
-    let connected = client::connect(&context.flags(global).await).await;
+    let connected = client::connect(&context.flags(global)).await;
     let (client, namespace) = connected.map_err(|it| context.locate(it))?;
     let api = Api::<CrdbCluster>::namespaced(client.clone(), &namespace);
     let existing = read(&api, &object).await.map_err(|it| context.locate(it))?;
