@@ -14,8 +14,9 @@ use crdb_api::zones::ZoneTarget;
 
 use self::live::{diff, show};
 use self::selection::{Selection, target};
+use crate::contexts::SitesChangeFlags;
 use crate::failure::Failure;
-use crate::flags::{ChangeFlags, GlobalFlags};
+use crate::flags::GlobalFlags;
 use crate::output::{note, print};
 use crate::{cluster, site_status};
 
@@ -32,7 +33,7 @@ pub(crate) enum ZonesCommand {
         #[arg(value_parser = target)]
         target: ZoneTarget,
         #[command(flatten)]
-        change_flags: ChangeFlags,
+        flags: SitesChangeFlags,
     },
     /// Compare the live configurations with the spec; the exit status is 1 if they differ
     Diff,
@@ -49,30 +50,23 @@ pub(crate) enum ZonesCommand {
 
 /// Runs `zones`.
 pub(crate) async fn run(global: &GlobalFlags, command: &ZonesCommand) -> Result<ExitCode, Failure> {
-    let mut handle = cluster::find(global, None).await?;
-    let has_other_sites = !site_status::missing(&[&handle.cluster]).is_empty();
-    if matches!(command, ZonesCommand::Set(_) | ZonesCommand::Unset { .. }) {
-        site_status::require_coordinator(&handle.cluster, "writes zone configurations")?;
-        if has_other_sites {
-            note("afterwards, copy spec.replication to the other sites");
-        }
-    } else if has_other_sites && matches!(command, ZonesCommand::Conformance { .. }) {
-        note("the labels of machines are checked only for this site's nodes");
-    }
+    let find = || Box::pin(cluster::find(global, None));
     match command {
-        ZonesCommand::Show(selection) => print(&show(&handle.cluster, selection)?),
-        ZonesCommand::Set(args) => Box::pin(set::set(&mut handle, args)).await,
-        ZonesCommand::Unset { target, change_flags } => {
-            Box::pin(set::unset(&mut handle, target, change_flags)).await
-        }
+        ZonesCommand::Show(selection) => print(&show(&find().await?.cluster, selection)?),
+        ZonesCommand::Set(args) => Box::pin(set::set(global, args)).await,
+        ZonesCommand::Unset { target, flags } => Box::pin(set::unset(global, target, flags)).await,
         ZonesCommand::Diff => {
-            let text = diff(&handle.cluster);
+            let text = diff(&find().await?.cluster);
             if text.is_empty() {
                 note("the live zone configurations match the spec");
             }
             print(&text).map(|_| ExitCode::from(u8::from(!text.is_empty())))
         }
         ZonesCommand::Conformance { history, selection } => {
+            let handle = find().await?;
+            if !site_status::missing(&[&handle.cluster]).is_empty() {
+                note("the labels of machines are checked only for this site's nodes");
+            }
             Box::pin(conformance::run(&handle, selection, *history)).await
         }
     }

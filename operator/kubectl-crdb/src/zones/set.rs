@@ -9,15 +9,17 @@ use crdb_api::v1alpha1::{
     ConstraintSet, Replication, ZoneConfig, ZoneSettings, ZoneState, ZoneStatus,
 };
 use crdb_api::zones::{Declared, ZoneTarget};
-use serde_json::json;
 
 use super::live::{pending_reason, rows};
+use crate::change::{self, Change};
 use crate::cluster::ClusterHandle;
-use crate::edit::{confirm, patch};
+use crate::contexts::{self, SitesChangeFlags};
+use crate::edit::confirm;
 use crate::failure::Failure;
-use crate::flags::ChangeFlags;
+use crate::flags::GlobalFlags;
 use crate::output::{self, Output, print};
 use crate::progress::{self, Progress};
+use crate::site_status::{self, site_of};
 
 /// Flags of `zones set`.
 #[derive(Debug, Clone, clap::Args)]
@@ -28,7 +30,7 @@ pub(crate) struct SetArgs {
     #[command(flatten)]
     fields: Fields,
     #[command(flatten)]
-    change_flags: ChangeFlags,
+    flags: SitesChangeFlags,
 }
 
 // The aliases make clap treat each list as one value, and not as a repeatable flag.
@@ -95,39 +97,69 @@ fn lease_preferences(text: &str) -> Result<LeasePreferences, &'static str> {
 }
 
 /// Runs `zones set`.
-pub(super) async fn set(handle: &mut ClusterHandle, args: &SetArgs) -> Result<ExitCode, Failure> {
-    let (target, change_flags) = (&args.target, &args.change_flags);
-    confirm(&format!("Configure {target}, and move its replicas as needed?"), change_flags)?;
-    change(handle, target, Some(&args.fields), change_flags).await
+pub(super) async fn set(global: &GlobalFlags, args: &SetArgs) -> Result<ExitCode, Failure> {
+    let question = format!("Configure {}, and move its replicas as needed?", args.target);
+    change(global, &args.target, Some(&args.fields), &args.flags, &question).await
 }
 
 /// Runs `zones unset`.
 pub(super) async fn unset(
-    handle: &mut ClusterHandle,
+    global: &GlobalFlags,
     target: &ZoneTarget,
-    change_flags: &ChangeFlags,
+    flags: &SitesChangeFlags,
 ) -> Result<ExitCode, Failure> {
-    confirm(
-        &format!("Remove the configuration of {target}, including its constraints?"),
-        change_flags,
-    )?;
-    change(handle, target, None, change_flags).await
+    let question = format!("Remove the configuration of {target}, including its constraints?");
+    change(global, target, None, flags, &question).await
 }
 
+/// Returns the coordinator's object, which is the only one in a database without sites.
+fn coordinator(handles: &mut [ClusterHandle]) -> Result<&mut ClusterHandle, Failure> {
+    let found = handles.iter_mut().max_by_key(|it| it.cluster.is_coordinator());
+    let handle = found.ok_or_else(|| Failure::new("there is no site"))?;
+    site_status::require_coordinator(&handle.cluster, "writes zone configurations")?;
+    Ok(handle)
+}
+
+/// Checks that all other sites follow `coordinator`. One that was cut off during a handover still
+/// reports itself as the coordinator, and its spec is outdated.
+fn check_followers(clusters: &[&CrdbCluster], coordinator: &str) -> Result<(), Failure> {
+    let mut others = clusters.iter().filter(|it| site_of(it) != coordinator);
+    others.find(|it| it.remote_coordinator() != Some(coordinator)).map_or(Ok(()), |other| {
+        let text =
+            format!("sites {coordinator} and {} report different coordinators", site_of(other));
+        Err(Failure::refused(text)
+            .hint("leave a site that is cut off or removed out of --contexts"))
+    })
+}
+
+/// Edits the coordinator's `spec.replication`, and copies the result to the other given sites.
 async fn change(
-    handle: &mut ClusterHandle,
+    global: &GlobalFlags,
     target: &ZoneTarget,
     fields: Option<&Fields>,
-    change_flags: &ChangeFlags,
+    flags: &SitesChangeFlags,
+    question: &str,
 ) -> Result<ExitCode, Failure> {
-    let operations = |cluster: &CrdbCluster| {
-        let replication = edited_replication(cluster, target, fields.cloned())?;
-        Ok(vec![json!({"op": "add", "path": "/spec/replication", "value": replication})])
+    let (mut handles, change_flags) = (flags.sites.find(global).await?, &flags.change_flags);
+    let source = coordinator(&mut handles)?.cluster.clone();
+    check_followers(&contexts::clusters(&handles), site_of(&source))?;
+    contexts::warn_of_missing(&contexts::clusters(&handles));
+    confirm(question, change_flags)?;
+    let plan = |cluster: &CrdbCluster| {
+        // After a conflict, the coordinator's own object is newer than `source`.
+        let base = if site_of(cluster) == site_of(&source) { cluster } else { &source };
+        let replication = edited_replication(base, target, fields.cloned())?;
+        Ok(Change {
+            operations: vec![change::set("replication", replication)],
+            ..Change::default()
+        })
     };
-    patch(handle, change_flags, "replication", operations).await?;
+    contexts::preview(&handles, change_flags, plan).await?;
     if change_flags.dry_run {
         return print("dry run: nothing was changed\n");
     }
+    contexts::send(&mut handles, change_flags, plan).await?;
+    let handle = coordinator(&mut handles)?;
     let (name, generation) = (target.to_string(), handle.cluster.metadata.generation);
     if change_flags.wait {
         progress::watch(handle, change_flags, |cluster| zone_progress(cluster, &name, generation))
@@ -215,6 +247,8 @@ fn pending_work(row: &ZoneStatus, ranges: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::cluster::tests::from_yaml;
 
@@ -224,6 +258,14 @@ mod tests {
             .map(|text| Fields { constraints: constraint_sets(text).ok(), ..Fields::default() });
         edited_replication(&cluster, &target.parse()?, fields)
             .map_err(|failure| failure.to_string())
+    }
+
+    #[test]
+    fn the_spec_of_a_former_coordinator_is_not_copied() {
+        let [us, mut eu] = ["us", "eu"].map(site_status::tests::site);
+        assert!(check_followers(&[&us, &eu], "us").is_ok());
+        eu.status.as_mut().unwrap().multi_cluster.as_mut().unwrap().coordinator = Some("eu".into());
+        assert!(["us", "eu"].iter().all(|it| check_followers(&[&us, &eu], it).is_err()));
     }
 
     #[test]
