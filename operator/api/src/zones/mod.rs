@@ -13,11 +13,13 @@
 
 mod target;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use target::{TableName, ZoneTarget};
 
-use crate::v1alpha1::{ConstraintSet, CrdbClusterSpec, Replication, ZoneSettings};
+use crate::v1alpha1::{
+    ConstraintSet, CrdbClusterSpec, CrdbClusterStatus, Replication, SitePhase, ZoneSettings,
+};
 
 /// The zone configurations that a spec declares.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,12 +31,29 @@ pub struct Declared {
 }
 
 impl Declared {
-    /// Collects the zone configurations of a spec.
+    /// Collects the zone configurations of a spec whose pools have all nodes of the database.
     pub fn of(spec: &CrdbClusterSpec) -> Declared {
+        Declared::across_sites(spec, &BTreeSet::new())
+    }
+
+    /// Collects the zone configurations of a spec, with the other sites that its status reports.
+    pub fn with_status(spec: &CrdbClusterSpec, status: Option<&CrdbClusterStatus>) -> Declared {
+        let own = spec.multi_cluster.as_ref().map(|it| &it.site);
+        let rows = status.and_then(|it| it.multi_cluster.as_ref()).into_iter();
+        let others = rows.flat_map(|it| &it.sites).filter(|row| {
+            let stays = matches!(row.phase, SitePhase::Joining | SitePhase::Active);
+            stays && !row.node_ids.is_empty() && Some(&row.name) != own
+        });
+        Declared::across_sites(spec, &others.flat_map(|row| &row.regions).collect())
+    }
+
+    /// Collects the zone configurations of a spec. Other sites have nodes in the `remote` regions.
+    pub fn across_sites(spec: &CrdbClusterSpec, remote: &BTreeSet<&String>) -> Declared {
         let mut declared = Declared::default();
         if let Some(replication) = &spec.replication {
             if replication.default.is_some() || !replication.zone_replicas.is_empty() {
-                declared.add(ZoneTarget::default_range(), default_settings(spec, replication));
+                declared
+                    .add(ZoneTarget::default_range(), default_settings(spec, remote, replication));
             }
             for config in &replication.zone_configs {
                 match config.target.parse() {
@@ -46,12 +65,15 @@ impl Declared {
         for database in &spec.databases {
             let name = &database.name;
             if !database.regions.is_empty() {
-                declared.add(ZoneTarget::Database(name.clone()), confined(spec, &database.regions));
+                declared.add(
+                    ZoneTarget::Database(name.clone()),
+                    confined(spec, remote, &database.regions),
+                );
             }
             for partition in &database.partitions {
                 let table = TableName { database: name.clone(), table: partition.table.clone() };
                 let target = ZoneTarget::Partition(table, partition.name.clone());
-                declared.add(target, confined(spec, &partition.regions));
+                declared.add(target, confined(spec, remote, &partition.regions));
             }
         }
         declared
@@ -65,6 +87,7 @@ impl Declared {
 
 fn default_settings(
     spec: &CrdbClusterSpec,
+    remote: &BTreeSet<&String>,
     replication: &Replication,
 ) -> Result<ZoneSettings, String> {
     let mut settings = replication.default.clone().unwrap_or_default();
@@ -80,7 +103,7 @@ fn default_settings(
         settings.constraints = Some(sets.collect());
         settings.num_replicas.get_or_insert(by_zone.values().copied().map(i32::from).sum());
     }
-    let preferences = lease_order(spec, regions(spec));
+    let preferences = lease_order(spec, remote, regions(spec));
     if preferences.len() > 1 {
         settings.lease_preferences.get_or_insert(preferences);
     }
@@ -88,7 +111,11 @@ fn default_settings(
 }
 
 /// Returns the settings that confine data to the allowed regions.
-fn confined(spec: &CrdbClusterSpec, allowed: &[String]) -> Result<ZoneSettings, String> {
+fn confined(
+    spec: &CrdbClusterSpec,
+    remote: &BTreeSet<&String>,
+    allowed: &[String],
+) -> Result<ZoneSettings, String> {
     if let Some(unknown) = allowed.iter().find(|name| regions(spec).all(|known| known != *name)) {
         return Err(format!("region `{unknown}` is not in spec.topology.regions"));
     }
@@ -97,14 +124,16 @@ fn confined(spec: &CrdbClusterSpec, allowed: &[String]) -> Result<ZoneSettings, 
     } else if let Some(pool) = spec.pools.iter().find(|it| it.region.is_none() && it.nodes > 0) {
         return Err(format!("pool `{}` has no region, so it cannot be excluded", pool.name));
     } else {
-        // Constraints have no OR, so the other regions are prohibited.
-        let others = regions(spec).filter(|region| !allowed.contains(region));
+        // Constraints have no OR, so the other regions are prohibited, also those that only the
+        // topology of another site has.
+        let unlisted = remote.iter().copied().filter(|it| regions(spec).all(|known| known != *it));
+        let others = regions(spec).chain(unlisted).filter(|region| !allowed.contains(region));
         others.map(|region| format!("-region={region}")).collect()
     };
     let set = (!all.is_empty()).then_some(ConstraintSet { all, replicas: None });
     Ok(ZoneSettings {
         constraints: Some(set.into_iter().collect()),
-        lease_preferences: Some(lease_order(spec, allowed.iter())),
+        lease_preferences: Some(lease_order(spec, remote, allowed.iter())),
         ..ZoneSettings::default()
     })
 }
@@ -116,10 +145,12 @@ fn regions(spec: &CrdbClusterSpec) -> impl Iterator<Item = &String> {
 /// Lease preferences for the regions that have nodes; the database refuses the others.
 fn lease_order<'a>(
     spec: &CrdbClusterSpec,
+    remote: &BTreeSet<&String>,
     regions: impl Iterator<Item = &'a String>,
 ) -> Vec<Vec<String>> {
     let populated = regions.filter(|region| {
-        spec.pools.iter().any(|pool| pool.nodes > 0 && pool.region.as_ref() == Some(*region))
+        remote.contains(region)
+            || spec.pools.iter().any(|pool| pool.nodes > 0 && pool.region.as_ref() == Some(*region))
     });
     populated.map(|region| vec![format!("+region={region}")]).collect()
 }
@@ -240,6 +271,23 @@ mod tests {
         zones
             .chain(declared.unreadable.keys().map(|text| format!("{text}: unreadable\n")))
             .collect()
+    }
+
+    #[test]
+    fn the_regions_of_other_sites_are_preferred_or_prohibited() {
+        let spec =
+            "{version: v0.1.0, tls: {mode: Disabled}, pools: [{name: a, region: us, nodes: 1}],
+            topology: {regions: [{name: us}, {name: eu}, {name: ap}]},
+            databases: [{name: shop, regions: [ap, eu]}]}";
+        let status = "{multiCluster: {sites: [
+            {name: eu, phase: Active, nodeIDs: [2], regions: [eu, sa]},
+            {name: ap, phase: Active, nodeIDs: [3], regions: [ap]},
+            {name: lost, phase: Removing, nodeIDs: [4], regions: [af]}]}}";
+        let (spec, status) = (serde_yaml::from_str(spec), serde_yaml::from_str(status));
+        let declared = Declared::with_status(&spec.unwrap(), Some(&status.unwrap()));
+        let fields = declared.zones.into_values().next().unwrap().unwrap().fields();
+        assert_eq!(fields["constraints"], "[-region=us, -region=sa]");
+        assert_eq!(fields["leasePreferences"], "[[+region=ap], [+region=eu]]");
     }
 
     #[test]

@@ -24,8 +24,10 @@ use std::time::Duration;
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
-    CrdbBackup, CrdbClusterStatus, CrdbRestore, Membership, PowerState, PowerStatus, RemovalStatus,
+    CrdbBackup, CrdbClusterSpec, CrdbClusterStatus, CrdbRestore, Membership, PowerState,
+    PowerStatus, RemovalStatus,
 };
+use crdb_api::zones::Declared;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub use self::balancer::{BalancerView, ProxyPod};
@@ -191,6 +193,12 @@ impl Observed {
             let has_members = self.members_of(name).chain(self.members_of("")).next().is_some();
             **name != self.sites.scope.site && !record.removed && has_members
         })
+    }
+
+    /// Returns the zone configurations of a spec, given the regions of the other sites.
+    pub(crate) fn declared_zones(&self, spec: &CrdbClusterSpec) -> Declared {
+        let regions = self.peer_sites().flat_map(|(_, record)| &record.body.regions);
+        Declared::across_sites(spec, &regions.collect())
     }
 
     /// Returns the contents of the Secret of the CA.

@@ -9,7 +9,7 @@
 //!    lift the constraints that keep data in its region.
 
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{CrdbClusterSpec, Liveness, Membership, ZoneSettings, ZoneState};
+use crdb_api::v1alpha1::{Liveness, Membership, ZoneSettings, ZoneState};
 use crdb_api::zones::{Declared, ZoneTarget};
 
 use crate::Limits;
@@ -43,16 +43,15 @@ pub fn can_read_zone_configs(observed: &Observed, limits: &Limits) -> bool {
 /// Plans the changes to zone configurations. There are none if the stored ones are unknown.
 pub(super) fn plan_zone_configs(desired: &Desired, observed: &Observed) -> ZoneConfigPlan {
     let Some(view) = &observed.zone_configs else { return ZoneConfigPlan::default() };
-    let declared = Declared::of(&desired.spec);
+    let declared = observed.declared_zones(&desired.spec);
     ZoneConfigPlan { writes: writes(&declared, view), discards: discards(&declared, view) }
 }
 
 /// Returns the configurations that a spec would create, change or discard, now or later.
-pub(super) fn changed_targets(spec: &CrdbClusterSpec, view: &ZoneConfigsView) -> Vec<ZoneTarget> {
-    let declared = Declared::of(spec);
-    let written = writes(&declared, view).into_iter();
+pub(super) fn changed_targets(declared: &Declared, view: &ZoneConfigsView) -> Vec<ZoneTarget> {
+    let written = writes(declared, view).into_iter();
     let written = written.filter(|(target, it)| view.state(target, it) == ZoneState::Pending);
-    written.map(|(target, _)| target).chain(undeclared(&declared, view)).collect()
+    written.map(|(target, _)| target).chain(undeclared(declared, view)).collect()
 }
 
 /// Returns the configurations to write, parents first.

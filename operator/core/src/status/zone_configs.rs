@@ -21,11 +21,15 @@ impl StatusInputs<'_> {
             }
             None => &ZoneConfigsView::default(),
         };
-        truncate_by_urgency(zone_config_rows(
-            &Declared::of(&self.desired.spec),
-            view,
-            &outcome.errors,
-        ))
+        truncate_by_urgency(zone_config_rows(&self.declared_zones(), view, &outcome.errors))
+    }
+
+    /// Without the site records, the status still has the regions of the other sites.
+    fn declared_zones(&self) -> Declared {
+        match self.observed.sites.records {
+            Some(_) => self.observed.declared_zones(&self.desired.spec),
+            None => Declared::with_status(&self.desired.spec, Some(self.before)),
+        }
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) fn pending_reason(row: &ZoneStatus) -> &str {
 
 /// Lists the fields whose live value differs from the declared one, as `field: live -> declared`.
 pub(super) fn diff(cluster: &CrdbCluster) -> String {
-    let declared = Declared::of(&cluster.spec);
+    let declared = Declared::with_status(&cluster.spec, cluster.status.as_ref());
     let mut findings = std::collections::BTreeMap::<String, Vec<String>>::new();
     for (target, settings) in &declared.zones {
         let name = target.to_string();

@@ -73,7 +73,7 @@ fn placement_obstacle(
     let Some(view) = &observed.zone_configs else {
         return Some((Reason::CoordinatorPending, "it has read the zone configurations".into()));
     };
-    let changed = changed_targets(&desired.spec, view);
+    let changed = changed_targets(&observed.declared_zones(&desired.spec), view);
     let list = Vec::from_iter(changed.iter().take(ZONES_MAX).map(ToString::to_string)).join(", ");
     let until = format!(
         "its spec has the zone configurations that site {current} has put into effect. It would \
