@@ -13,6 +13,7 @@ mod coordinator;
 mod lease;
 mod probes;
 mod publish;
+pub(super) mod regions;
 pub(super) mod releases;
 mod stop;
 

@@ -27,7 +27,11 @@ pub(super) fn own_record(
     let is_rebuilt =
         plan.restore.status.as_ref().is_some_and(|it| it.state == InitialRestoreState::Skipped);
     let former = published.map(|it| fingerprints(&it.certificates)).unwrap_or_default();
-    let pools = desired.spec.pools.iter().filter(|pool| pool.nodes > 0);
+    let pools = desired
+        .spec
+        .pools
+        .iter()
+        .filter(|pool| pool.nodes > 0 && plan.slots.iter().any(|it| it.slot.pool == pool.name));
     let operation =
         status.operation.as_ref().map(|it| format!("{} {}", it.type_.as_str(), it.slot));
     let maintenance = plan.drained.first().map(|id| format!("maintenance of n{id}"));

@@ -8,9 +8,9 @@ use crdb_api::conditions::{self, PROGRESSING, READY, SITES_IN_SYNC};
 use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, UpgradePhase};
 use serde_json::{Value, json};
 
-use self::world::{BROKEN, Site, World, object};
+use self::world::{BROKEN, NAMES, Site, World, object};
 use crate::Limits;
-use crate::observed::{NodeResponse, RangeCounts, Records, StoredZoneConfig};
+use crate::observed::{NodeResponse, RangeCounts, Records, StoredZoneConfig, ZoneConfigsView};
 use crate::plan::Step;
 use crate::planner::plan;
 use crate::sites::{Lease, LeaseState, RawRecord};
@@ -233,6 +233,34 @@ fn a_handover_changes_no_zone_configuration() {
     world.edit_all(&patch("ap", None));
     world.run(60);
     assert_eq!(world.sites[2].plan.zone_configs.discards.len(), 1);
+}
+
+#[test]
+fn a_new_region_gets_nodes_only_after_the_coordinator_has_prohibited_it() {
+    let patch = json!({
+        "topology": {"regions": NAMES.map(|it| json!({"name": it}))},
+        "pools": [{"name": "a", "region": "eu", "nodes": 1}, {"name": "b", "region": "ap", "nodes": 1}],
+        "databases": [{"name": "shop", "regions": ["us", "eu"]}],
+    });
+    let (world, desired) = (World::new(0), validate(&object("eu", &patch)).unwrap());
+    for (stored, slots) in [
+        (None, 1),
+        (Some(json!([])), 1),
+        (Some(json!([{"all": ["-region=sa"]}])), 1),
+        (Some(json!([{"all": ["-region=ap"]}])), 2),
+        (Some(json!([{"all": ["+region=eu"]}])), 2),
+    ] {
+        let mut observed = world.observe(1);
+        observed.zone_configs = stored.clone().map(|constraints| {
+            let settings = serde_json::from_value(json!({"constraints": constraints})).unwrap();
+            let zone =
+                ("DATABASE shop".parse().unwrap(), StoredZoneConfig { settings, ours: true });
+            ZoneConfigsView { stored: [zone].into(), ..ZoneConfigsView::default() }
+        });
+        let plan = plan(&desired, &world.sites[1].status, &observed, "", &Limits::default());
+        let waits = plan.sites.findings.iter().any(|(_, it)| it.contains("region ap gets no node"));
+        assert_eq!((plan.slots.len(), waits), (slots, slots == 1), "{stored:?}");
+    }
 }
 
 #[test]
