@@ -9,9 +9,12 @@ use super::inputs::StatusInputs;
 use crate::observed::ZoneConfigsView;
 use crate::outcome::ZoneConfigError;
 
+/// The message of a configuration of the operator that the spec does not declare.
+const DISCARD_PENDING: &str = "it is discarded once every declaration is applied";
+
 impl StatusInputs<'_> {
     /// Returns the zone configuration rows. While the database cannot be read, the previous rows
-    /// are kept, unless the spec has changed.
+    /// are kept, and those that the spec has changed since are pending.
     pub(super) fn zone_configs(&self) -> Vec<ZoneStatus> {
         let outcome = &self.outcome.zone_configs;
         let view = match outcome.read_back.as_ref().or(self.observed.zone_configs.as_ref()) {
@@ -19,7 +22,10 @@ impl StatusInputs<'_> {
             None if self.before.observed_generation == self.desired.generation => {
                 return self.before.zone_configs.clone();
             }
-            None => &ZoneConfigsView::default(),
+            None => {
+                let rows = unread_rows(&self.declared_zones(), &self.before.zone_configs);
+                return truncate_by_urgency(rows);
+            }
         };
         truncate_by_urgency(zone_config_rows(&self.declared_zones(), view, &outcome.errors))
     }
@@ -52,7 +58,7 @@ pub(crate) fn zone_config_rows(
                 state => (state, ""),
             },
             (None, None) if found.is_some_and(|it| it.ours) => {
-                (ZoneState::Pending, "it is discarded once every declaration is applied")
+                (ZoneState::Pending, DISCARD_PENDING)
             }
             (None, None) => (ZoneState::Undeclared, ""),
         };
@@ -74,6 +80,28 @@ pub(crate) fn zone_config_rows(
     });
     let unreadable = declared.unreadable.iter();
     known.chain(unreadable.map(|(text, why)| row(text, ZoneState::Rejected, why))).collect()
+}
+
+/// Returns the rows for a changed spec, from the `known` rows of the last read.
+fn unread_rows(declared: &Declared, known: &[ZoneStatus]) -> Vec<ZoneStatus> {
+    let mut rows = zone_config_rows(declared, &ZoneConfigsView::default(), &BTreeMap::new());
+    for old in known {
+        let live = old.live.clone();
+        match rows.iter_mut().find(|it| it.target == old.target) {
+            Some(new) => new.live = live,
+            None if matches!(old.state, ZoneState::Undeclared | ZoneState::UserManaged) => {
+                rows.push(ZoneStatus { live, ..row(&old.target, ZoneState::Undeclared, "") });
+            }
+            None if old.state == ZoneState::Applied || !live.is_empty() => {
+                rows.push(ZoneStatus {
+                    live,
+                    ..row(&old.target, ZoneState::Pending, DISCARD_PENDING)
+                });
+            }
+            None => {}
+        }
+    }
+    rows
 }
 
 fn row(target: &str, state: ZoneState, message: &str) -> ZoneStatus {
@@ -113,6 +141,16 @@ mod tests {
         };
         assert_eq!(sizes(300), (Some(300), Some(900)));
         assert_eq!(sizes(0), (None, None));
+    }
+
+    #[test]
+    fn a_configuration_that_cannot_be_read_is_not_reported_as_discarded() {
+        let live = BTreeMap::from([("constraints".to_owned(), "[+region=eu]".to_owned())]);
+        let applied =
+            ZoneStatus { live: live.clone(), ..row("DATABASE a", ZoneState::Applied, "") };
+        let known = [applied, row("DATABASE b", ZoneState::TargetMissing, "")];
+        let pending = ZoneStatus { live, ..row("DATABASE a", ZoneState::Pending, DISCARD_PENDING) };
+        assert_eq!(unread_rows(&Declared::default(), &known), [pending]);
     }
 
     #[test]
