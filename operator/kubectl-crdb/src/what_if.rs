@@ -52,10 +52,19 @@ pub(crate) async fn run(global: &GlobalFlags, args: &WhatIfArgs) -> Result<ExitC
 pub(crate) async fn of_site(
     handle: &cluster::ClusterHandle,
     site: &str,
-) -> Result<String, Failure> {
+) -> Result<SiteImpact, Failure> {
     let request = WhatIfRequest { nodes: Vec::new(), localities: vec![format!("site={site}")] };
     let answer = tunnel::call_admin(handle, async |mut admin| admin.what_if(request).await).await?;
-    text(&answer, &ListFlags::default())
+    let unavailable = answer.impact.unwrap_or_default().unavailable;
+    Ok(SiteImpact { text: text(&answer, &ListFlags::default())?, unavailable })
+}
+
+/// The effect of the failure of a site.
+pub(crate) struct SiteImpact {
+    /// The summary and the affected tables.
+    pub(crate) text: String,
+    /// The number of ranges that have no quorum without the site.
+    pub(crate) unavailable: u64,
 }
 
 fn text(answer: &WhatIfResponse, listing: &ListFlags) -> Result<String, Failure> {

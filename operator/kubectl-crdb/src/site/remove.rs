@@ -19,6 +19,7 @@ use crate::flags::GlobalFlags;
 use crate::output::{note, warn};
 use crate::progress::{self, Progress};
 use crate::site_status::{self, site_of};
+use crate::what_if::SiteImpact;
 use crate::{edit, nodes, preflight, scale, what_if};
 
 /// Flags of `site remove`.
@@ -131,8 +132,15 @@ async fn show_impact(survivor: &ClusterHandle, args: &RemoveArgs) -> Result<(), 
     let row = site_status::row(&survivor.cluster, &args.name);
     let Some(row) = row.filter(|it| !it.node_ids.is_empty()) else { return Ok(()) };
     match Box::pin(what_if::of_site(survivor, &args.name)).await {
-        Ok(text) => {
-            note(&format!("Without site {}, before any data has moved:\n{text}", args.name))
+        Ok(SiteImpact { text, unavailable }) => {
+            let name = &args.name;
+            note(&format!("Without site {name}, before any data has moved:\n{text}"));
+            if args.site_is_dead && unavailable > 0 {
+                let text = format!("{unavailable} ranges have no quorum without site {name}");
+                return Err(Failure::refused(text).hint(format!(
+                    "bring it back, or first run 'kubectl crdb recover --dead-sites {name}'"
+                )));
+            }
         }
         Err(failure) => warn(&failure.to_string()),
     }

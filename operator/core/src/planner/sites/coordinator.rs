@@ -5,7 +5,8 @@
 //!    changes it, and one outdated manifest cannot.
 //! 2. A remote node is decommissioned only after the tombstone of its site is stored, and only if
 //!    the preflight check allows it. No zone configuration is changed for that.
-//! 3. The CAs of a removed site stay retired, even if its name is added again.
+//! 3. The CAs of a removed site stay retired, even if its name is added again. So a site that may
+//!    hold the last copy of a range gets no tombstone.
 //! 4. A handover changes no zone configuration that its predecessor would have kept. An outdated
 //!    manifest could otherwise lift the constraints that keep data in its region.
 
@@ -96,6 +97,11 @@ pub(super) fn plan_removals(
         let removed = spec.removes(name);
         let live = observed.members_of(name).find(|it| it.is_live());
         let objector = voters(observed).find(|(_, it)| it.removes.contains(name));
+        if let Some(finding) = quorum_obstacle(name, observed).filter(|_| removed && live.is_none())
+        {
+            plan.findings.push(finding);
+            continue;
+        }
         let finding = match (removed, live, objector) {
             (true, Some(node), _) => {
                 let text = format!(
@@ -141,6 +147,21 @@ pub(super) fn plan_removals(
     // A node may be blocked only until another has left.
     findings.sort_by_key(|(reason, _)| *reason == Reason::RemovalBlocked);
     plan.findings.extend(findings.into_iter().next());
+}
+
+/// Returns the reason why a site that is down may still be needed for the quorum of a range.
+fn quorum_obstacle(site: &str, observed: &Observed) -> Option<(Reason, String)> {
+    observed.members_of(site).next()?;
+    let Some(ranges) = observed.view().and_then(|view| view.ranges) else {
+        let text = format!("site {site} is removed once the ranges have been counted");
+        return Some((Reason::RemovingSite, text));
+    };
+    let text = format!(
+        "site {site} is not removed, because {} ranges have no quorum without it: bring it back, \
+         or run 'kubectl crdb recover --dead-sites {site}'",
+        ranges.unavailable
+    );
+    (ranges.unavailable > 0).then_some((Reason::RemovalBlocked, text))
 }
 
 /// Returns the write that gives up the restore of a removed site, which keeps all sites closed.

@@ -32,12 +32,13 @@ pub fn probe_targets<'a>(
         responders.min_by_key(|(slot, _)| observed.pod(slot).map(|it| (!it.stable, it.created)))?;
     let own = SiteIdentity::of(spec)?;
     let mut targets = vec![ProbeTarget { address: own.address(prober), site: own.name }];
-    for site in spec.active().filter(|it| it.name != spec.site) {
+    // A recovery must know whether the remaining nodes of a removed site answer.
+    for site in spec.sites.iter().filter(|it| it.name != spec.site) {
         let mut nodes = Vec::from_iter(observed.members_of(&site.name));
         nodes.sort_by_key(|node| !node.is_live());
         let mut addresses = Vec::from_iter(nodes.iter().map(|node| node.address.clone()));
         addresses.truncate(PROBED_NODES_MAX);
-        if addresses.is_empty() {
+        if addresses.is_empty() && !spec.removes(&site.name) {
             addresses.push(format!("{}:{RPC_PORT}", site.join_host()));
         }
         let target = |address| ProbeTarget { site: site.name.clone(), address };

@@ -12,7 +12,7 @@ use self::world::{BROKEN, NAMES, Site, World, object};
 use crate::Limits;
 use crate::observed::{NodeResponse, RangeCounts, Records, StoredZoneConfig, ZoneConfigsView};
 use crate::plan::Step;
-use crate::planner::plan;
+use crate::planner::{plan, probe_targets};
 use crate::sites::{Lease, LeaseState, RawRecord};
 use crate::validate::validate;
 
@@ -283,6 +283,35 @@ fn a_live_site_is_not_removed_by_any_edit() {
     assert!(found.starts_with("RemovalBlocked") && found.contains("site ap belongs"), "{found}");
     assert!(world.records.values().all(|(record, _)| !record.removed));
     assert!(world.sites[0].plan.sites.remote_cidrs.contains("10.0.0.0/8"));
+}
+
+#[test]
+fn a_site_that_a_range_needs_for_its_quorum_is_not_revoked() {
+    let mut sites = json!(object("us", &json!({})).spec.multi_cluster.unwrap().sites);
+    sites[2] = json!({"name": "ap", "state": "Removed"});
+    let desired = validate(&object("us", &json!({"multiCluster": {"sites": sites}}))).unwrap();
+    let world = World::new(0);
+    for (unavailable, is_revoked) in [(None, false), (Some(1), false), (Some(0), true)] {
+        let mut observed = world.observe(0);
+        for response in observed.responses.values_mut() {
+            let NodeResponse::Member { view, .. } = response else { continue };
+            view.remote[1].liveness = Liveness::Suspect;
+            view.ranges = unavailable.map(|unavailable| RangeCounts {
+                total: 9,
+                unavailable,
+                ..<_>::default()
+            });
+        }
+        let plan = plan(&desired, &world.sites[0].status, &observed, "", &Limits::default());
+        assert_eq!(
+            plan.sites.writes.iter().any(|it| it.record.removed),
+            is_revoked,
+            "{unavailable:?}"
+        );
+        let (_, probed) =
+            probe_targets(desired.spec.multi_cluster.as_ref().unwrap(), &observed).unwrap();
+        assert!(probed.iter().any(|it| it.site == "ap"));
+    }
 }
 
 #[test]
