@@ -8,7 +8,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 
 use crate::change::{self, Change};
-use crate::cluster::ClusterHandle;
 use crate::contexts::{self, SitesChangeFlags};
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
@@ -40,8 +39,8 @@ pub(crate) async fn run(
     .await;
     if result.is_err() && handles.iter().any(|it| refusal(&it.cluster).is_some()) {
         // A pending request would otherwise stop its site unexpectedly later.
-        let is_stopping = |it: &ClusterHandle| it.cluster.status.as_ref().and_then(summary).is_some();
-        for stopped in handles.extract_if(.., |it| is_stopping(it)) {
+        let is_stopping = |it: &CrdbCluster| it.status.as_ref().and_then(summary).is_some();
+        for stopped in handles.extract_if(.., |it| is_stopping(&it.cluster)) {
             warn(&format!("site {} stays stopped", site_status::site_of(&stopped.cluster)));
         }
         contexts::send(&mut handles, flags, |cluster| plan(cluster, Power::Running)).await?;

@@ -81,7 +81,7 @@ impl Record {
         self.object.metadata.uid.is_some()
     }
 
-    /// Whether the plan may have been confirmed. A write that failed may have taken effect.
+    /// Whether the plan is known to be confirmed. A write that failed may have taken effect too.
     pub(super) fn is_confirmed(&self) -> bool {
         self.get(CONFIRMED_KEY).is_some()
     }
@@ -118,7 +118,7 @@ impl Record {
         self.set(APPLIED_KEY, "true".to_owned()).await
     }
 
-    /// Gives the recovery up, and returns false if another command has confirmed a plan meanwhile.
+    /// Gives the recovery up, and returns false if a plan has been confirmed meanwhile.
     /// The write fails any confirmation that is still to come.
     pub(super) async fn cancel(&mut self) -> Result<bool, Failure> {
         let found = self.api.get_opt(self.name()).await;
@@ -136,8 +136,9 @@ impl Record {
     }
 
     async fn set(&mut self, key: &str, value: String) -> Result<(), Failure> {
-        self.object.data.get_or_insert_default().insert(key.to_owned(), value);
-        let replaced = self.api.replace(self.name(), &PostParams::default(), &self.object).await;
+        let mut object = self.object.clone();
+        object.data.get_or_insert_default().insert(key.to_owned(), value);
+        let replaced = self.api.replace(self.name(), &PostParams::default(), &object).await;
         self.object = replaced.map_err(|error| Failure::request("record the recovery", &error))?;
         Ok(())
     }

@@ -160,8 +160,9 @@ async fn introduce(
         new.cluster = Box::pin(create(new, false)).await?;
     }
     let issued = contexts::watch(&mut target, flags, |it, _| ca_progress(it)).await;
-    issued
-        .map_err(|it| it.hint("no other site trusts it yet; run the same command to continue"))?;
+    issued.map_err(|it| {
+        it.hint("run the same command to continue, or remove its regions from spec.topology")
+    })?;
     let all = snapshot(&handles, &target);
     contexts::send(&mut target, flags, |it| exchange(it, &all)).await?;
     contexts::send(&mut handles, flags, |it| exchange(it, &all)).await?;
@@ -358,7 +359,7 @@ fn exchange(cluster: &CrdbCluster, all: &[CrdbCluster]) -> Result<Change, Failur
     Ok(change)
 }
 
-/// Returns the operation that gives an object the regions and zones of `all` sites, if it lacks any.
+/// Returns the operation that adds the regions and zones of `all` sites, if an object lacks any.
 fn new_regions(cluster: &CrdbCluster, all: &[CrdbCluster]) -> Option<serde_json::Value> {
     let old = &cluster.spec.topology;
     let new =
