@@ -34,7 +34,10 @@ pub fn can_read_zone_configs(observed: &Observed, limits: &Limits) -> bool {
     observed.view().is_some_and(|view| {
         let mut members =
             view.nodes.iter().filter(|it| it.membership != Membership::Decommissioned);
-        !view.is_outage()
+        // A lost site may have had half of the nodes. Its removal needs the configurations.
+        let has_quorum =
+            !view.remote.is_empty() && view.ranges.is_some_and(|it| it.unavailable == 0);
+        (has_quorum || !view.is_outage())
             && members.all(is_settled)
             && view.remote.iter().all(|it| it.is_live() || it.downtime >= limits.zone_config_pause)
     })

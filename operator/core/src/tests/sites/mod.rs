@@ -12,7 +12,7 @@ use self::world::{BROKEN, NAMES, Site, World, object};
 use crate::Limits;
 use crate::observed::{NodeResponse, RangeCounts, Records, StoredZoneConfig, ZoneConfigsView};
 use crate::plan::Step;
-use crate::planner::{plan, probe_targets};
+use crate::planner::{can_read_zone_configs, plan, probe_targets};
 use crate::sites::{Lease, LeaseState, RawRecord};
 use crate::validate::validate;
 
@@ -311,6 +311,22 @@ fn a_site_that_a_range_needs_for_its_quorum_is_not_revoked() {
         let (_, probed) =
             probe_targets(desired.spec.multi_cluster.as_ref().unwrap(), &observed).unwrap();
         assert!(probed.iter().any(|it| it.site == "ap"));
+    }
+}
+
+#[test]
+fn zone_configurations_are_read_without_half_of_the_nodes_if_every_range_has_a_quorum() {
+    let limits = Limits::default();
+    for unavailable in [0, 1] {
+        let mut observed = World::new(0).observe(0);
+        for response in observed.responses.values_mut() {
+            let NodeResponse::Member { view, .. } = response else { continue };
+            for node in &mut view.remote {
+                (node.liveness, node.downtime) = (Liveness::Suspect, limits.zone_config_pause);
+            }
+            view.ranges = Some(RangeCounts { total: 9, unavailable, ..RangeCounts::default() });
+        }
+        assert_eq!(can_read_zone_configs(&observed, &limits), unavailable == 0);
     }
 }
 
