@@ -100,7 +100,8 @@ mod tests {
     fn a_context_keeps_its_own_namespace() {
         let text = "{current-context: here, contexts: [\
             {name: here, context: {cluster: c, namespace: staging}}, \
-            {name: us, context: {cluster: c, namespace: prod}}, {name: eu, context: {cluster: c}}]}";
+            {name: us, context: {cluster: c, namespace: prod}}, \
+            {name: eu, context: {cluster: c}}]}";
         let file = Kubeconfig::from_yaml(text).unwrap();
         let cases = [("us", None), ("eu", None), ("eu", Some("us"))];
         let found = cases.map(|(context, in_use)| namespace_in(&file, context, in_use).unwrap());

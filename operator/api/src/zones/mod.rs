@@ -30,10 +30,19 @@ pub struct Declared {
     pub unreadable: BTreeMap<String, String>,
 }
 
+/// The pools of the other sites of a database.
+#[derive(Clone, Debug, Default)]
+pub struct RemotePools<'a> {
+    /// The regions in which they have nodes.
+    pub regions: BTreeSet<&'a String>,
+    /// A site that has nodes without a region.
+    pub site_without_region: Option<&'a String>,
+}
+
 impl Declared {
     /// Collects the zone configurations of a spec whose pools have all nodes of the database.
     pub fn of(spec: &CrdbClusterSpec) -> Declared {
-        Declared::across_sites(spec, &BTreeSet::new())
+        Declared::across_sites(spec, &RemotePools::default())
     }
 
     /// Collects the zone configurations of a spec, with the other sites that its status reports.
@@ -44,11 +53,12 @@ impl Declared {
             let stays = matches!(row.phase, SitePhase::Joining | SitePhase::Active);
             stays && !row.node_ids.is_empty() && Some(&row.name) != own
         });
-        Declared::across_sites(spec, &others.flat_map(|row| &row.regions).collect())
+        let regions = others.flat_map(|row| &row.regions).collect();
+        Declared::across_sites(spec, &RemotePools { regions, site_without_region: None })
     }
 
-    /// Collects the zone configurations of a spec. Other sites have nodes in the `remote` regions.
-    pub fn across_sites(spec: &CrdbClusterSpec, remote: &BTreeSet<&String>) -> Declared {
+    /// Collects the zone configurations of a spec. Other sites have the `remote` pools.
+    pub fn across_sites(spec: &CrdbClusterSpec, remote: &RemotePools<'_>) -> Declared {
         let mut declared = Declared::default();
         if let Some(replication) = &spec.replication {
             if replication.default.is_some() || !replication.zone_replicas.is_empty() {
@@ -87,7 +97,7 @@ impl Declared {
 
 fn default_settings(
     spec: &CrdbClusterSpec,
-    remote: &BTreeSet<&String>,
+    remote: &RemotePools<'_>,
     replication: &Replication,
 ) -> Result<ZoneSettings, String> {
     let mut settings = replication.default.clone().unwrap_or_default();
@@ -113,7 +123,7 @@ fn default_settings(
 /// Returns the settings that confine data to the allowed regions.
 fn confined(
     spec: &CrdbClusterSpec,
-    remote: &BTreeSet<&String>,
+    remote: &RemotePools<'_>,
     allowed: &[String],
 ) -> Result<ZoneSettings, String> {
     if let Some(unknown) = allowed.iter().find(|name| regions(spec).all(|known| known != *name)) {
@@ -123,10 +133,13 @@ fn confined(
         vec![format!("+region={only}")]
     } else if let Some(pool) = spec.pools.iter().find(|it| it.region.is_none() && it.nodes > 0) {
         return Err(format!("pool `{}` has no region, so it cannot be excluded", pool.name));
+    } else if let Some(site) = remote.site_without_region {
+        return Err(format!("a pool of site {site} has no region, so it cannot be excluded"));
     } else {
         // Constraints have no OR, so the other regions are prohibited, also those that only the
         // topology of another site has.
-        let unlisted = remote.iter().copied().filter(|it| regions(spec).all(|known| known != *it));
+        let unlisted =
+            remote.regions.iter().copied().filter(|it| regions(spec).all(|known| known != *it));
         let others = regions(spec).chain(unlisted).filter(|region| !allowed.contains(region));
         others.map(|region| format!("-region={region}")).collect()
     };
@@ -145,11 +158,11 @@ fn regions(spec: &CrdbClusterSpec) -> impl Iterator<Item = &String> {
 /// Lease preferences for the regions that have nodes; the database refuses the others.
 fn lease_order<'a>(
     spec: &CrdbClusterSpec,
-    remote: &BTreeSet<&String>,
+    remote: &RemotePools<'_>,
     regions: impl Iterator<Item = &'a String>,
 ) -> Vec<Vec<String>> {
     let populated = regions.filter(|region| {
-        remote.contains(region)
+        remote.regions.contains(region)
             || spec.pools.iter().any(|pool| pool.nodes > 0 && pool.region.as_ref() == Some(*region))
     });
     populated.map(|region| vec![format!("+region={region}")]).collect()
@@ -283,11 +296,15 @@ mod tests {
             {name: eu, phase: Active, nodeIDs: [2], regions: [eu, sa]},
             {name: ap, phase: Active, nodeIDs: [3], regions: [ap]},
             {name: lost, phase: Removing, nodeIDs: [4], regions: [af]}]}}";
-        let (spec, status) = (serde_yaml::from_str(spec), serde_yaml::from_str(status));
-        let declared = Declared::with_status(&spec.unwrap(), Some(&status.unwrap()));
+        let spec = serde_yaml::from_str(spec).unwrap();
+        let declared = Declared::with_status(&spec, Some(&serde_yaml::from_str(status).unwrap()));
         let fields = declared.zones.into_values().next().unwrap().unwrap().fields();
         assert_eq!(fields["constraints"], "[-region=us, -region=sa]");
         assert_eq!(fields["leasePreferences"], "[[+region=ap], [+region=eu]]");
+        let site = "eu".to_owned();
+        let remote = RemotePools { site_without_region: Some(&site), ..RemotePools::default() };
+        let refusal = Declared::across_sites(&spec, &remote).zones.into_values().next().unwrap();
+        assert!(refusal.unwrap_err().starts_with("a pool of site eu has no region"));
     }
 
     #[test]

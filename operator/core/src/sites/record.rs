@@ -117,6 +117,8 @@ pub struct SiteRecord {
     pub cidrs: Vec<String>,
     /// The regions of its pools.
     pub regions: BTreeSet<String>,
+    /// Whether it has nodes that no constraint on regions can exclude.
+    pub has_pool_without_region: bool,
     /// The addresses of its proxies.
     pub proxies: BTreeSet<IpAddr>,
     /// Its CAs and certificate names.

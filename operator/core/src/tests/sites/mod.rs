@@ -210,7 +210,8 @@ fn a_handover_changes_no_zone_configuration() {
     let patch = |coordinator: &str, settings: Option<&Value>| {
         let mut configs = Vec::from_iter(settings.cloned());
         configs.iter_mut().for_each(|it| it["target"] = json!("DATABASE shop"));
-        json!({"multiCluster": {"coordinator": coordinator}, "replication": {"zoneConfigs": configs}})
+        let sites = json!({"coordinator": coordinator});
+        json!({"multiCluster": sites, "replication": {"zoneConfigs": configs}})
     };
     let mut world = World::new(0);
     let stored =
@@ -239,7 +240,9 @@ fn a_handover_changes_no_zone_configuration() {
 fn a_new_region_gets_nodes_only_after_the_coordinator_has_prohibited_it() {
     let patch = json!({
         "topology": {"regions": NAMES.map(|it| json!({"name": it}))},
-        "pools": [{"name": "a", "region": "eu", "nodes": 1}, {"name": "b", "region": "ap", "nodes": 1}],
+        "pools": [
+            {"name": "a", "region": "eu", "nodes": 1}, {"name": "b", "region": "ap", "nodes": 1},
+        ],
         "databases": [{"name": "shop", "regions": ["us", "eu"]}],
     });
     let (world, desired) = (World::new(0), validate(&object("eu", &patch)).unwrap());
