@@ -5,7 +5,7 @@
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{CrdbClusterStatus, ZoneSettings};
-use crdb_api::zones::Constraint;
+use crdb_api::zones::{Constraint, Declared};
 
 use crate::observed::Observed;
 use crate::plan::SitesPlan;
@@ -49,7 +49,8 @@ pub(in crate::planner) fn withhold_slots(
 
 /// Returns an object whose data the spec keeps out of a region, and the database may not.
 fn open_target(desired: &Desired, observed: &Observed, region: &str) -> Option<String> {
-    let declared = observed.declared_zones(&desired.spec).zones;
+    // Another site's pools may get a declaration rejected, which leaves its old list in effect.
+    let declared = Declared::of(&desired.spec).zones;
     let is_prohibited = |it: Constraint<'_>| it.prohibited && it.value == region;
     let is_excluded = |it: Constraint<'_>| it.prohibited == (it.value == region);
     let mut prohibiting = declared.iter().filter(|(_, settings)| {
