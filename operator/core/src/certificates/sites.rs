@@ -84,13 +84,16 @@ pub(super) fn follow_sites(spec: &MultiCluster, observed: &Observed) -> Option<T
     let trust = observed.trust()?;
     let mut sites = trust.sites.clone();
     if let Some(records) = &observed.sites.records {
+        // An issuer that several sites share stays trusted when one of them is removed.
+        let trusted = fingerprints(&trust.shared_bundle());
         for (name, record) in &records.sites {
             let site = sites.entry(name.clone()).or_default();
             // A quorum recovery can bring back an old record, which must not undo a revocation.
             let mut cas = records.bundles.get(name).into_iter().flat_map(|it| &it.certificates);
+            let revoked = &site.retired - &trusted;
             let is_outdated = site.removed && spec.removes(name)
                 || cas.next().is_some_and(|first| {
-                    cas.chain([first]).all(|ca| site.retired.contains(&ca.fingerprint))
+                    cas.chain([first]).all(|ca| revoked.contains(&ca.fingerprint))
                 });
             if is_outdated && !record.removed {
                 continue;
@@ -122,12 +125,14 @@ mod tests {
 
     #[test]
     fn an_old_record_brings_back_neither_a_site_nor_a_ca() {
-        let follows = |state: &str, known: TrustedSite| {
+        let follows = |state: &str, known: TrustedSite, own_ca: &str| {
             let spec =
                 format!("{{site: us, coordinator: us, sites: [{{name: eu, state: {state}}}]}}");
             let mut observed = Observed::default();
             let trust = observed.secrets.get_or_insert_default().trust.get_or_insert_default();
             trust.sites.insert("eu".to_owned(), known);
+            let own = Certificate { fingerprint: own_ca.to_owned(), ..Certificate::default() };
+            trust.current.certificates.push(own);
             let records = observed.sites.records.get_or_insert_default();
             records.sites.entry("eu".to_owned()).or_default();
             let ca = Certificate { fingerprint: "old".to_owned(), ..Certificate::default() };
@@ -136,8 +141,9 @@ mod tests {
         };
         let removed = TrustedSite { removed: true, ..TrustedSite::default() };
         let rotated = TrustedSite { retired: ["old".to_owned()].into(), ..TrustedSite::default() };
-        assert!(!follows("Removed", removed.clone()));
-        assert!(!follows("Active", rotated));
-        assert!(follows("Active", removed), "the site was added again");
+        assert!(!follows("Removed", removed.clone(), "own"));
+        assert!(!follows("Active", rotated.clone(), "own"));
+        assert!(follows("Active", removed, "own"), "the site was added again");
+        assert!(follows("Active", rotated, "old"), "it was added again, with a shared issuer");
     }
 }
