@@ -120,7 +120,9 @@ impl SchedulePlanner<'_> {
     pub(super) fn has_undrilled_chains(&self) -> bool {
         let (status, spec) = (&self.status, self.schedule.spec.drill.as_ref());
         let Some(start) = &status.start_time else { return false };
-        spec.is_some_and(|it| it.schedule.is_some() || !it.request.is_empty())
+        // The request may have been made only at the former coordinator.
+        let is_site = self.observed.cluster.iter().any(|it| it.spec.multi_cluster.is_some());
+        spec.is_some_and(|it| it.schedule.is_some() || !it.request.is_empty() || is_site)
             && status.last_drill.is_none()
             && status.chains.iter().any(|it| it.managed && timestamp(&it.end_time) < start.0)
     }

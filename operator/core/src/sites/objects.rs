@@ -149,7 +149,7 @@ fn entry(
 
 /// Takes only the times of the drill, whose pools are those of one site.
 fn schedule_digest(schedule: &CrdbBackupSchedule) -> String {
-    let drills = schedule.spec.drill.as_ref().and_then(|it| it.schedule.as_ref());
+    let drills = schedule.spec.drill.as_ref().map(|it| it.schedule.as_deref().unwrap_or_default());
     digest(&(CrdbBackupScheduleSpec { drill: None, ..schedule.spec.clone() }, drills))
 }
 

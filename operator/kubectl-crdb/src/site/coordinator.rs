@@ -124,7 +124,7 @@ impl Duties {
         let schedules = Api::<CrdbBackupSchedule>::namespaced(site.client.clone(), &site.namespace);
         let schedules = schedules.list(&all).await.map_err(failed)?.into_iter();
         let schedules = schedules.filter(|it| it.spec.cluster == name).map(|mut it| {
-            let drills = it.spec.drill.take().and_then(|drill| drill.schedule);
+            let drills = it.spec.drill.take().map(|drill| drill.schedule.unwrap_or_default());
             (it.name_any(), (it.spec, drills))
         });
         let users = Api::<CrdbUser>::namespaced(site.client.clone(), &site.namespace);
