@@ -139,7 +139,10 @@ impl<'a> TlsInputs<'a> {
         let sites = Vec::from_iter(sites).join(", ");
         let message = match overlap_end(self.policy, self.secrets) {
             _ if !pending.is_empty() => format!("waiting for {} to load {what}", list(&pending)),
-            _ if !sites.is_empty() => format!("waiting for the sites {sites} to load {what}"),
+            _ if !sites.is_empty() => format!(
+                "waiting for the sites {sites} to load {what}; neither they nor this one may be \
+                 paused or invalid"
+            ),
             Some(end) => format!("clients have until {} to load {what}", time_of(end).0),
             None => match pending_users(self.secrets, self.now).first() {
                 Some(user) => format!("waiting for the Secret of CrdbUser {user} to get {what}"),
