@@ -69,6 +69,7 @@ pub(crate) fn shared_fields(
         ("databases", digest(&spec.databases)),
         ("clusterSettings", digest(&spec.cluster_settings)),
         ("the finalization of upgrades", digest(&spec.upgrade.finalize_delay_seconds())),
+        ("upgrade.retryRequest", digest(&spec.upgrade.retry_request)),
         ("multiCluster.coordinator", digest(&sites.coordinator)),
         ("multiCluster.sites", digest(&BTreeSet::from_iter(entries))),
     ];

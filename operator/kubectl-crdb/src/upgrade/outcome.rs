@@ -72,6 +72,8 @@ fn result(
     let failure = upgrade.failure.as_ref().unwrap_or(&upgrade.message);
     let hint = "'kubectl crdb upgrade resume' tries again; \
                 'kubectl crdb upgrade rollback' restores the spec";
+    let flags = spec.multi_cluster.as_ref().map(|_| "; pass --contexts with all sites");
+    let hint = format!("{hint}{}", flags.unwrap_or_default());
     match phase {
         UpgradePhase::AwaitingFinalize if goal == Goal::Upgraded => Some(Ok(())),
         UpgradePhase::Refused if is_current => {

@@ -1,12 +1,14 @@
 //! Aligns the plans that an `upgrade` command makes for several sites.
 
+use std::collections::BTreeSet;
+
 use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::Release;
 use serde_json::Value;
 
 use super::outcome::Goal;
 use super::plan::{no_upgrade, old_release, release_patch};
-use crate::change::Change;
+use crate::change::{Change, remove, set};
 use crate::failure::Failure;
 use crate::site_status::require_coordinator;
 
@@ -15,8 +17,8 @@ pub(super) struct JointPlan {
     goal: Goal,
     /// The operation that sets `retryRequest`. If one site needs it, all get it.
     retry: Option<Value>,
-    /// The versions from which other sites upgrade. A site that runs one needs no rollback.
-    old_versions: Vec<String>,
+    /// The new and old release of each site's upgrade. A site that runs an old one needs no rollback.
+    upgrades: Vec<(Release, Release)>,
     /// The new and old release of another site's rollback. A site that has completed an upgrade
     /// without a new cluster version has no record of it.
     rollback: Option<(Release, Release)>,
@@ -34,8 +36,16 @@ impl JointPlan {
         let sites = clusters.iter().filter(|_| clusters.len() > 1);
         let mut operations =
             sites.clone().filter_map(|it| plan(it).ok()).flat_map(|it| it.operations);
-        let retry = operations
-            .find(|it| it.get("path").is_some_and(|path| path == "/spec/upgrade/retryRequest"));
+        let is_at = |it: &Value, prefix: &str| {
+            it.get("path").and_then(Value::as_str).is_some_and(|path| path.starts_with(prefix))
+        };
+        let changes_release =
+            operations.clone().any(|it| is_at(&it, "/spec/version") || is_at(&it, "/spec/image"));
+        // A failed canary stops only the sites that have its request.
+        let requests = BTreeSet::from_iter(sites.clone().map(|it| &it.spec.upgrade.retry_request));
+        let common = requests.last().filter(|_| changes_release && requests.len() > 1);
+        let retry = operations.find(|it| is_at(it, "/spec/upgrade/retryRequest"));
+        let retry = retry.or_else(|| common.map(|it| set("upgrade.retryRequest", it)));
         let rollbacks = Vec::from_iter(sites.clone().filter_map(|site| {
             let (new, old) = (Release::of(&site.spec), old_release(site)?);
             let patch = release_patch(&new, old);
@@ -56,9 +66,9 @@ impl JointPlan {
         }
         let rollback = rollbacks.into_iter().next();
         let upgrades = sites.filter_map(|it| it.status.as_ref()?.upgrade.as_ref());
-        let old_versions =
-            upgrades.filter(|it| it.from != it.to).map(|it| it.from.version.clone()).collect();
-        Ok(Self { goal, retry, old_versions, rollback })
+        let upgrades = upgrades.filter(|it| it.from != it.to);
+        let upgrades = upgrades.map(|it| (it.to.clone(), it.from.clone())).collect();
+        Ok(Self { goal, retry, upgrades, rollback })
     }
 
     /// Returns the change of one site.
@@ -67,9 +77,22 @@ impl JointPlan {
         cluster: &CrdbCluster,
         plan: impl Fn(&CrdbCluster) -> Result<Change, Failure>,
     ) -> Result<Change, Failure> {
-        let is_old = self.old_versions.contains(&cluster.spec.version);
-        let rollback = self.rollback.as_ref().filter(|(new, _)| *new == Release::of(&cluster.spec));
-        let operations = rollback.map(|(new, old)| release_patch(new, old)).unwrap_or_default();
+        let own = Release::of(&cluster.spec);
+        let is_old = self.upgrades.iter().any(|(new, old)| {
+            // Each site may pull from a registry of its own.
+            let differs_in_name = new.version != old.version || new.digest != old.digest;
+            own == *old || differs_in_name && is_same_image(&own, old)
+        });
+        let rollback = self.rollback.as_ref().filter(|(new, _)| is_same_image(&own, new));
+        let rollback = rollback.and_then(|(new, old)| {
+            let repository = if own == *new { &old.repository } else { &own.repository };
+            Some(Release { repository: repository.clone(), ..old.clone() }).filter(|it| *it != own)
+        });
+        let mut operations =
+            rollback.as_ref().map(|it| release_patch(&own, it)).unwrap_or_default();
+        // Here the rollback is another upgrade, which a pause would hold.
+        let is_held = rollback.is_some() && cluster.spec.upgrade.paused;
+        operations.extend(is_held.then(|| remove("upgrade.paused")));
         let mut change = match plan(cluster) {
             Err(failure) if (is_old || rollback.is_some()) && failure == no_upgrade() => {
                 Change { operations, ..Change::default() }
@@ -80,6 +103,11 @@ impl JointPlan {
         change.operations.extend(self.retry.clone().filter(|it| !change.operations.contains(it)));
         Ok(change)
     }
+}
+
+/// Whether two releases differ at most in their repository.
+fn is_same_image(a: &Release, b: &Release) -> bool {
+    a.version == b.version && a.digest == b.digest
 }
 
 /// Refuses to roll a site back to a later version. A site that had completed an upgrade records its
@@ -105,7 +133,6 @@ fn already_returning(release: &Release) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::change::set;
     use crate::site_status::tests::site;
     use crate::upgrade::plan::rollback;
     use crate::upgrade::tests::upgrading;
@@ -148,5 +175,24 @@ mod tests {
         done.status.as_mut().unwrap().release = Some(Release::of(&done.spec));
         let joint = JointPlan::new(&[&stuck, &done], rollback, Goal::Upgraded).unwrap();
         assert_eq!(joint.change(&done, rollback).unwrap().operations, [set("version", "v0.1.0")]);
+
+        done.spec.image.repository = "mirror.example/crdb-node".to_owned();
+        done.spec.upgrade.paused = true;
+        done.status.as_mut().unwrap().release = Some(Release::of(&done.spec));
+        let joint = JointPlan::new(&[&stuck, &done], rollback, Goal::Upgraded).unwrap();
+        let expected = [set("version", "v0.1.0"), remove("upgrade.paused")];
+        assert_eq!(joint.change(&done, rollback).unwrap().operations, expected);
+    }
+
+    #[test]
+    fn a_new_release_gives_all_sites_one_retry_request() {
+        let (us, mut eu) = (site("us"), site("eu"));
+        eu.spec.upgrade.retry_request = "1".to_owned();
+        for (field, aligns) in [("version", true), ("upgrade.paused", false)] {
+            let plan = |_: &_| Ok(Change { operations: vec![set(field, "")], ..Change::default() });
+            let joint = JointPlan::new(&[&us, &eu], plan, Goal::Upgraded).unwrap();
+            let operations = joint.change(&us, plan).unwrap().operations;
+            assert_eq!(operations.contains(&set("upgrade.retryRequest", "1")), aligns);
+        }
     }
 }
