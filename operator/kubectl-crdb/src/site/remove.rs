@@ -46,6 +46,10 @@ pub(super) async fn run(global: &GlobalFlags, args: &RemoveArgs) -> Result<ExitC
     survivors.retain(|it| site_of(it) != name);
     specs::check_none_removed(&survivors)?;
     check(&survivors, args)?;
+    if handles.iter().any(|it| site_of(&it.cluster) == name && it.cluster.is_powered_off()) {
+        return Err(Failure::refused(format!("site {name} is stopped, so its nodes cannot leave"))
+            .hint("start it first, or pass --site-is-dead"));
+    }
     if let Some(next) = &args.coordinator {
         Box::pin(coordinator::check_duties(&handles, next)).await?;
     }
