@@ -11,11 +11,22 @@ use crate::outcome::ZoneConfigError;
 
 /// The message of a configuration of the operator that the spec does not declare.
 const DISCARD_PENDING: &str = "it is discarded once every declaration is applied";
+/// The message of a pending configuration at a site that is not the coordinator.
+const DELEGATED: &str = "not known to match this spec; only the coordinator's spec takes effect";
 
 impl StatusInputs<'_> {
     /// Returns the zone configuration rows. While the database cannot be read, the previous rows
     /// are kept, and those that the spec has changed since are pending.
     pub(super) fn zone_configs(&self) -> Vec<ZoneStatus> {
+        let mut rows = self.zone_rows();
+        if self.is_delegated(self.before.multi_cluster.as_ref()) {
+            let pending = rows.iter_mut().filter(|it| it.state == ZoneState::Pending);
+            pending.for_each(|it| DELEGATED.clone_into(&mut it.message));
+        }
+        rows
+    }
+
+    fn zone_rows(&self) -> Vec<ZoneStatus> {
         let outcome = &self.outcome.zone_configs;
         let view = match outcome.read_back.as_ref().or(self.observed.zone_configs.as_ref()) {
             Some(view) => view,
