@@ -79,33 +79,15 @@ impl Address {
 
     /// Connects with the present certificate of root, and verifies the name of the SQL Service.
     pub(crate) async fn connect_tls(&self, namespace: &str, cluster: &str) -> Result<Session> {
-        self.connect_tls_in(api_client()?, namespace, cluster).await
+        self.log_in(&RootLogin::read(api_client()?, namespace, cluster).await?).await
     }
 
-    async fn connect_tls_in(
-        &self,
-        kubernetes: kube::Client,
-        namespace: &str,
-        cluster: &str,
-    ) -> Result<Session> {
-        let secrets: Api<Secret> = Api::namespaced(kubernetes, namespace);
-        let secret = names::root_secret(cluster);
-        let data = tokio::time::timeout(RESPONSE_TIMEOUT, secrets.get(&secret))
-            .await??
-            .data
-            .unwrap_or_default();
-        let entry = |key: &str| -> Result<String> {
-            Ok(String::from_utf8(data.get(key).context("an entry is missing")?.0.clone())?)
-        };
-        let (ca, key_pem) = (entry(keys::SECRET_CA)?, entry(keys::SECRET_KEY)?);
-        let root = KeyPair { certificate_pem: entry(keys::SECRET_CERTIFICATE)?, key_pem };
-        let tls = crdb_tls::Client::new(Verification::Full(&ca), Some(&root), Protocol::Postgres)?;
+    async fn log_in(&self, root: &RootLogin) -> Result<Session> {
         let login = async {
             let mut socket = TcpStream::connect((self.host.as_str(), self.port)).await?;
             socket.write_all(&SSL_REQUEST).await?;
             ensure!(socket.read_u8().await? == b'S', "the node does not offer TLS");
-            let name = format!("{}.{namespace}.svc", names::sql_service(cluster));
-            let stream = Box::new(tls.connect(&name, socket).await?);
+            let stream = Box::new(root.tls.connect(&root.server_name, socket).await?);
             // The stream has TLS already, so the driver must not ask for it.
             let config: Config = "user=root dbname=defaultdb sslmode=disable".parse()?;
             Ok(config.connect_raw(stream, NoTls).await?)
@@ -127,6 +109,33 @@ impl Address {
     }
 }
 
+/// The certificate of root, and the name that the nodes must have.
+struct RootLogin {
+    tls: crdb_tls::Client,
+    server_name: String,
+}
+
+impl RootLogin {
+    async fn read(kubernetes: kube::Client, namespace: &str, cluster: &str) -> Result<RootLogin> {
+        let secrets: Api<Secret> = Api::namespaced(kubernetes, namespace);
+        let secret = names::root_secret(cluster);
+        let data = tokio::time::timeout(RESPONSE_TIMEOUT, secrets.get(&secret))
+            .await??
+            .data
+            .unwrap_or_default();
+        let entry = |key: &str| -> Result<String> {
+            Ok(String::from_utf8(data.get(key).context("an entry is missing")?.0.clone())?)
+        };
+        let (ca, key_pem) = (entry(keys::SECRET_CA)?, entry(keys::SECRET_KEY)?);
+        let root = KeyPair { certificate_pem: entry(keys::SECRET_CERTIFICATE)?, key_pem };
+        let tls = crdb_tls::Client::new(Verification::Full(&ca), Some(&root), Protocol::Postgres)?;
+        Ok(RootLogin {
+            tls,
+            server_name: format!("{}.{namespace}.svc", names::sql_service(cluster)),
+        })
+    }
+}
+
 /// An address, and the way in which root logs in there.
 #[derive(Clone)]
 pub(crate) enum Endpoint {
@@ -141,11 +150,19 @@ pub(crate) enum Endpoint {
 }
 
 impl Endpoint {
-    async fn connect(&self) -> Result<Session> {
+    /// Connects with the `known` certificate, or else with the present one. Like a client with a
+    /// mounted Secret, a writer does not wait for the API server at each login.
+    async fn connect(&self, known: &mut Option<RootLogin>) -> Result<Session> {
         match self {
             Endpoint::Plain(address) => address.connect().await,
             Endpoint::Tls { address, kubernetes, namespace, cluster } => {
-                Box::pin(address.connect_tls_in(kubernetes.clone(), namespace, cluster)).await
+                let root = match known.take() {
+                    Some(root) => root,
+                    None => RootLogin::read(kubernetes.clone(), namespace, cluster).await?,
+                };
+                let session = Box::pin(address.log_in(&root)).await?;
+                *known = Some(root);
+                Ok(session)
             }
         }
     }
@@ -158,7 +175,7 @@ impl Endpoint {
 
     fn once(&self, sql: &str) -> Result<Vec<String>> {
         runtime()?.block_on(async {
-            let session = self.connect().await?;
+            let session = self.connect(&mut None).await?;
             let answer = within(session.client.simple_query(sql)).await?;
             let rows = answer.iter().filter_map(|message| match message {
                 SimpleQueryMessage::Row(row) => Some(row.get(0).unwrap_or("NULL").to_owned()),
@@ -204,6 +221,7 @@ pub(crate) struct WriteOutcomes {
     pub(crate) gap: Duration,
     /// The longest time for one insert, whatever its result. A gap may also include a new login.
     pub(crate) slowest_insert: Duration,
+    pub(crate) slowest_login: Duration,
     pub(crate) last_error: Option<String>,
     /// Statements that did not succeed, by SQLSTATE.
     pub(crate) failures: BTreeMap<String, u64>,
@@ -307,8 +325,12 @@ async fn write(
     let mut written = WriteOutcomes { table: table.clone(), ..WriteOutcomes::default() };
     let mut id = 0;
     let mut last = tokio::time::Instant::now();
+    let mut root = None;
     while !stop.load(Ordering::Acquire) {
-        let mut session = match endpoint.connect().await {
+        let began = tokio::time::Instant::now();
+        let session = endpoint.connect(&mut root).await;
+        written.slowest_login = written.slowest_login.max(began.elapsed());
+        let mut session = match session {
             Ok(session) => session,
             Err(error) => {
                 written.failed_connections += 1;

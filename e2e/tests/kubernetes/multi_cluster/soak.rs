@@ -112,8 +112,8 @@ fn report(site: Site, fault: Option<Fault>, written: &WriteOutcomes) -> String {
         Some(Fault::Destroyed(victim)) if victim == site => "destroyed".to_owned(),
         Some(Fault::CutOff(victim)) if victim == site => format!("cut off for {:.2?}", written.gap),
         _ => format!(
-            "longest gap {:.2?}, slowest insert {:.2?}",
-            written.gap, written.slowest_insert
+            "longest gap {:.2?}, slowest insert {:.2?}, slowest login {:.2?}",
+            written.gap, written.slowest_insert, written.slowest_login
         ),
     };
     format!(
