@@ -490,7 +490,7 @@ impl UpgradePlanner<'_> {
         if self.plan.sites.is_follower {
             return wait("the coordinator finalizes");
         }
-        let since = match releases::upgraded_since(self.observed, self.upgrade) {
+        let since = match releases::upgraded_since(self.observed, self.upgrade, self.limits) {
             Ok(since) => since,
             Err(site) => return wait(&format!("site {site} is not ready for the finalization")),
         };

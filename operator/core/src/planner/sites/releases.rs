@@ -7,8 +7,10 @@
 
 use crdb_api::v1alpha1::{Release, UpgradePhase as Phase, UpgradeStatus};
 
+use crate::Limits;
 use crate::observed::Observed;
 use crate::plan::Plan;
+use crate::planner::gate;
 use crate::sites::{FailedRelease, ReleaseRecord};
 use crate::validate::Desired;
 
@@ -67,7 +69,9 @@ pub(super) fn record(desired: &Desired, plan: &Plan, stored: &ReleaseRecord) -> 
 pub(super) fn hold_lease_for_canary(desired: &Desired, observed: &Observed, plan: &mut Plan) {
     let Some(upgrade) = &plan.upgrade.status else { return };
     let mut pods = observed.slots.values().filter_map(|it| it.pod.as_ref());
-    if matches!(upgrade.phase, Phase::Canary | Phase::RollingBack)
+    // A rollback waits for a slow node of another site, whose cure may need the lease.
+    let can_roll_back = gate::remote_slowness(observed).is_none();
+    if (upgrade.phase == Phase::Canary || upgrade.phase == Phase::RollingBack && can_roll_back)
         && !desired.spec.upgrade.paused
         && pods.any(|pod| plan.upgrade.runs(&pod.release, &upgrade.to))
     {
@@ -114,14 +118,17 @@ pub(in crate::planner) fn is_refusal_outdated(
         && matches!(verdict(observed, upgrade), Some(PeerVerdict::Proven))
 }
 
-/// Returns the time since which all sites run the new version, or a site that does not.
+/// Returns the time since which all sites run the new version, or a site that does not. One
+/// without a heartbeat may have been asked to roll back.
 pub(in crate::planner) fn upgraded_since<'a>(
     observed: &'a Observed,
     upgrade: &UpgradeStatus,
+    limits: &Limits,
 ) -> Result<i64, &'a String> {
     observed.peer_sites().try_fold(upgrade.phase_time.0.as_second(), |since, (name, record)| {
         let release = &record.body.release;
         let runs = release.versions.iter().all(|it| *it == upgrade.to.version);
-        release.upgraded_at.filter(|_| runs).map(|time| since.max(time)).ok_or(name)
+        let is_ready = runs && record.age < limits.site_silence();
+        release.upgraded_at.filter(|_| is_ready).map(|time| since.max(time)).ok_or(name)
     })
 }
