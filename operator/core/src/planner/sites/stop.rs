@@ -41,11 +41,13 @@ pub(super) fn blocker(
         return pending("the database has predicted the effect")
             .filter(|_| !is_outage(status, observed, limits));
     };
-    // The failure of all other sites is not their consent to an earlier request.
-    let is_left_alone = was_deferred(status)
-        && voters(observed).next().is_none()
-        && observed.peer_sites().any(|(_, it)| !it.body.is_stopping);
-    if !is_left_alone && voters(observed).all(|(_, it)| it.is_stopping) {
+    // Neither a short failure of a site nor that of all is its consent to an earlier request.
+    let is_alone = voters(observed).next().is_none();
+    let may_return =
+        |site: &str| observed.members_of(site).any(|it| it.downtime < limits.site_silence());
+    let mut objectors = observed.peer_sites().filter(|(_, it)| !it.body.is_stopping);
+    let is_opposed = was_deferred(status) && objectors.any(|(it, _)| is_alone || may_return(it));
+    if !is_opposed && voters(observed).all(|(_, it)| it.is_stopping) {
         // The first sites take the records with them, so no site may still have a deferred stop.
         let own = records.sites.get(&observed.sites.scope.site).map(|it| &it.body);
         let is_agreed = own.is_some_and(|it| it.is_stopping && !it.is_stop_deferred)
