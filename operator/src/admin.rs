@@ -34,6 +34,7 @@ use crdb_proto::admin::{
 use tonic::transport::{Channel, Endpoint};
 
 pub(crate) use self::databases::apply_database;
+pub(crate) use self::sites::{Probes, decode_records};
 use self::transport::Transport;
 use self::view::{members, membership, node_response};
 

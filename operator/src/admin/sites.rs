@@ -1,5 +1,6 @@
 //! The admin calls for a database of several sites.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crdb_api::v1alpha1::{LinkStage, SiteLink};
@@ -9,12 +10,21 @@ use crdb_operator_core::planner::ProbeTarget;
 use crdb_operator_core::sites::RawRecord;
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{
-    self, ProbeRequest, ProbeResult, ProbeStage, SiteRecord, SiteRecordsRequest,
-    UpdateSiteRecordRequest, WhatIfRequest,
+    self, JoinRegions, ProbeRequest, ProbeResult, ProbeStage, SiteRecord, SiteRecordsRequest,
+    SiteRecordsResponse, UpdateSiteRecordRequest, WhatIfRequest,
 };
 use tonic::transport::Channel;
 
 use super::{CallError, NodeAddress, NodeAdmin};
+
+/// The results of a node's probes.
+#[derive(Clone, Default)]
+pub(crate) struct Probes {
+    /// The result for each target, by site.
+    pub(crate) links: BTreeMap<String, Vec<SiteLink>>,
+    /// The reason for which the database refuses that node.
+    pub(crate) join_refusal: Option<String>,
+}
 
 impl NodeAdmin {
     /// Reads and decodes all site records.
@@ -23,12 +33,7 @@ impl NodeAdmin {
             client.site_records(SiteRecordsRequest {}).await
         };
         let found = self.call_verified("SiteRecords", target, call).await;
-        let found = found.map_err(|error| error.to_string())?;
-        Records::decode(found.records.into_iter().map(|record| {
-            let SiteRecord { site, revision, updated_at_nanos, removed, body } = record;
-            let age = Duration::from_nanos(found.now_nanos.saturating_sub(updated_at_nanos));
-            (RawRecord { site, revision, removed, body }, age)
-        }))
+        decode_records(found.map_err(|error| error.to_string())?)
     }
 
     /// Replaces a site record, unless it has changed since it was read.
@@ -37,8 +42,10 @@ impl NodeAdmin {
         target: &NodeAddress,
         write: &RecordWrite,
     ) -> Result<(), CallError> {
-        let RawRecord { site, revision, removed, body } = write.record.clone();
-        let record = Some(SiteRecord { site, revision, removed, body, updated_at_nanos: 0 });
+        let RawRecord { site, revision, removed, join_regions, body } = write.record.clone();
+        let join_regions = join_regions.map(|it| JoinRegions { names: Vec::from_iter(it) });
+        let record =
+            Some(SiteRecord { site, revision, removed, body, join_regions, updated_at_nanos: 0 });
         let request = UpdateSiteRecordRequest { record, require_health: write.requires_health };
         let call = |mut client: AdminClient<Channel>| async move {
             client.update_site_record(request).await
@@ -46,20 +53,26 @@ impl NodeAdmin {
         self.call_verified("UpdateSiteRecord", target, call).await.map(drop)
     }
 
-    /// Makes a node probe `targets`, and returns a result for each.
+    /// Makes a node probe `targets`.
     pub(crate) async fn probe(
         &self,
         node: &NodeAddress,
         targets: &[ProbeTarget],
-    ) -> Result<Vec<SiteLink>, CallError> {
-        let targets = targets.iter().cloned().map(|ProbeTarget { site, address }| {
+    ) -> Result<Probes, CallError> {
+        let wire = targets.iter().cloned().map(|ProbeTarget { site, address }| {
             // A local node may not have its site yet.
             let is_unnamed = node.scope.is_converting && site == node.scope.site;
             admin::ProbeTarget { address, site: if is_unnamed { String::new() } else { site } }
         });
-        let request = ProbeRequest { targets: targets.collect(), ..ProbeRequest::default() };
+        let request = ProbeRequest { targets: wire.collect(), ..ProbeRequest::default() };
         let call = |mut client: AdminClient<Channel>| async move { client.probe(request).await };
-        Ok(self.call_verified("Probe", node, call).await?.results.into_iter().map(link).collect())
+        let response = self.call_verified("Probe", node, call).await?;
+        let join_refusal = Some(response.join_refusal).filter(|it| !it.is_empty());
+        let mut probes = Probes { links: BTreeMap::new(), join_refusal };
+        for (target, result) in targets.iter().zip(response.results) {
+            probes.links.entry(target.site.clone()).or_default().push(link(result));
+        }
+        Ok(probes)
     }
 
     /// Predicts the failure of `nodes`. The inner error describes a loss of quorum.
@@ -73,6 +86,16 @@ impl NodeAdmin {
         let found = self.call_verified("WhatIf", target, call).await?;
         Ok(found.impact.filter(|it| it.unavailable == 0).map(drop).ok_or(found.summary))
     }
+}
+
+/// Decodes the response of `SiteRecords`.
+pub(crate) fn decode_records(found: SiteRecordsResponse) -> Result<Records, String> {
+    Records::decode(found.records.into_iter().map(|record| {
+        let SiteRecord { site, revision, updated_at_nanos, removed, body, join_regions } = record;
+        let join_regions = join_regions.map(|it| it.names.into_iter().collect());
+        let age = Duration::from_nanos(found.now_nanos.saturating_sub(updated_at_nanos));
+        (RawRecord { site, revision, removed, join_regions, body }, age)
+    }))
 }
 
 fn link(result: ProbeResult) -> SiteLink {

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crdb_api::v1alpha1::{CrdbCluster, Liveness, Membership, SiteLink};
+use crdb_api::v1alpha1::{CrdbCluster, Liveness, Membership};
 use crdb_operator_core::build::Objects;
 use crdb_operator_core::observed::{ClusterView, MachineLabels, Preflight, RepairProgress};
 use crdb_operator_core::outcome::Applied;
@@ -17,7 +17,7 @@ use crdb_operator_core::sites::SiteObjects;
 use kube::ResourceExt;
 use tokio::time::Instant;
 
-use crate::admin::NodeAddress;
+use crate::admin::{NodeAddress, Probes};
 
 /// The number of consecutive failures that count as transient and stay out of the status.
 const TRANSIENT_FAILURES_MAX: u32 = 2;
@@ -126,7 +126,7 @@ impl ClusterState {
 pub(super) struct CachedProbes {
     pub(super) at: Instant,
     pub(super) targets: Vec<ProbeTarget>,
-    pub(super) links: BTreeMap<String, Vec<SiteLink>>,
+    pub(super) results: Probes,
 }
 
 /// Preflight results for nodes that are not being decommissioned.

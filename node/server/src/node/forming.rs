@@ -19,6 +19,8 @@ pub(crate) struct Forming {
     pub(crate) announced: AtomicBool,
     /// Notified once every node of `--join` has reported its cluster id or was unreachable.
     pub(crate) join_checked: Notify,
+    /// The last reason for which a member has refused to admit this node.
+    pub(crate) join_refusal: Mutex<String>,
     /// Whether start-up has finished waiting for ranges to be fully replicated.
     pub(crate) settled: AtomicBool,
 }
@@ -31,6 +33,7 @@ impl Forming {
             init_waiter: Mutex::new(None),
             announced: AtomicBool::new(false),
             join_checked: Notify::new(),
+            join_refusal: Mutex::default(),
             settled: AtomicBool::new(false),
         }
     }

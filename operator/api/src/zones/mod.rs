@@ -72,19 +72,8 @@ impl Declared {
                 }
             }
         }
-        for database in &spec.databases {
-            let name = &database.name;
-            if !database.regions.is_empty() {
-                declared.add(
-                    ZoneTarget::Database(name.clone()),
-                    confined(spec, remote, &database.regions),
-                );
-            }
-            for partition in &database.partitions {
-                let table = TableName { database: name.clone(), table: partition.table.clone() };
-                let target = ZoneTarget::Partition(table, partition.name.clone());
-                declared.add(target, confined(spec, remote, &partition.regions));
-            }
+        for (target, regions) in confinements(spec) {
+            declared.add(target, confined(spec, remote, regions));
         }
         declared
     }
@@ -93,6 +82,18 @@ impl Declared {
         let twice = |known: &mut _| *known = Err("the spec declares it twice".to_owned());
         self.zones.entry(target).and_modify(twice).or_insert(settings.and_then(well_formed));
     }
+}
+
+/// Returns each database and partition of `spec.databases` with the regions that may hold its data.
+pub fn confinements(spec: &CrdbClusterSpec) -> impl Iterator<Item = (ZoneTarget, &[String])> {
+    spec.databases.iter().flat_map(|database| {
+        let (name, regions) = (&database.name, database.regions.as_slice());
+        let whole = (!regions.is_empty()).then(|| (ZoneTarget::Database(name.clone()), regions));
+        whole.into_iter().chain(database.partitions.iter().map(|partition| {
+            let table = TableName { database: name.clone(), table: partition.table.clone() };
+            (ZoneTarget::Partition(table, partition.name.clone()), partition.regions.as_slice())
+        }))
+    })
 }
 
 fn default_settings(

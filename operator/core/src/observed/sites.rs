@@ -126,6 +126,8 @@ pub struct SitesView {
     pub introductions: BTreeMap<String, Result<SiteBundle, String>>,
     /// The results of the probes of each site, including this one.
     pub links: BTreeMap<String, Vec<SiteLink>>,
+    /// The reason for which the database refuses the node that has made the probes.
+    pub join_refusal: Option<String>,
     /// Whether every range keeps its quorum without this site, or else the database's prediction.
     /// Read only before a stop.
     pub stop_check: Option<Result<(), String>>,

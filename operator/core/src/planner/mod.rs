@@ -187,7 +187,7 @@ fn plan_membership(
     let cluster_id = plan.cluster_id.as_deref();
     let mut roster = roster::roster(desired, status, observed, cluster_id, &plan.losses)
         .map_err(halt(HaltReason::SpecInvalid))?;
-    sites::regions::withhold_slots(desired, status, observed, &mut roster.slots, &mut plan.sites);
+    sites::regions::withhold_slots(desired, observed, &mut roster.slots, &mut plan.sites);
     release::plan_slots(desired, status, observed, roster.slots, plan);
     plan.decommissioned = roster.decommissioned;
     plan.decommissions = roster.decommissions;
@@ -196,9 +196,9 @@ fn plan_membership(
     plan.last_slots = roster.last_slots;
     plan.members = observed.view().map_or(0, ClusterView::local_members).max(plan.slots.len());
     if !plan.initialized && desired.joins() {
-        let text = "waiting until a node has joined the other sites: see its log, and the \
-                    condition SitesConnected of every site";
-        plan.waiting = Some(text.to_owned());
+        let cause = observed.sites.join_refusal.as_deref();
+        let cause = cause.unwrap_or("see its log, and the condition SitesConnected of every site");
+        plan.waiting = Some(format!("waiting until a node has joined the other sites: {cause}"));
     } else if !plan.initialized {
         plan_bootstrap(desired, status, observed, fresh_id, plan)
             .map_err(halt(HaltReason::BootstrapVolumeLost))?;

@@ -8,9 +8,8 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use crdb_api::v1alpha1::{
-    MultiCluster, PeerSecurity, Pool, Power, Release, Site, SitePhase, UpgradePhase, ZoneState,
+    MultiCluster, PeerSecurity, Pool, Power, Release, Site, SitePhase, UpgradePhase,
 };
-use crdb_api::zones::Declared;
 use crdb_api::{CrdbCluster, CrdbClusterStatus, conditions, keys, names};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
 use kube::api::{ListParams, PostParams};
@@ -150,19 +149,11 @@ async fn introduce(
     }
     edit::confirm(&format!("Add site {name} to {object}, and trust it with all data?"), flags)?;
     let started = Instant::now();
-    // Databases that are confined to other regions must prohibit the new ones before a node joins.
-    let extend = |it: &CrdbCluster| {
-        Ok(Change { operations: Vec::from_iter(new_regions(it, &all)), ..Change::default() })
-    };
-    contexts::send(&mut handles, flags, extend).await?;
-    contexts::watch(&mut handles, flags, zones_progress).await?;
     for new in target.iter_mut().filter(|_| existing.is_none()) {
         new.cluster = Box::pin(create(new, false)).await?;
     }
     let issued = contexts::watch(&mut target, flags, |it, _| ca_progress(it)).await;
-    issued.map_err(|it| {
-        it.hint("run the same command to continue, or remove its regions from spec.topology")
-    })?;
+    issued.map_err(|it| it.hint("run the same command to continue"))?;
     let all = snapshot(&handles, &target);
     contexts::send(&mut target, flags, |it| exchange(it, &all)).await?;
     contexts::send(&mut handles, flags, |it| exchange(it, &all)).await?;
@@ -367,25 +358,6 @@ fn new_regions(cluster: &CrdbCluster, all: &[CrdbCluster]) -> Option<serde_json:
     (new != *old).then(|| set("topology", &new))
 }
 
-/// Follows the coordinator until it has written the zone configurations that prohibit a region.
-fn zones_progress(cluster: &CrdbCluster, status: &CrdbClusterStatus) -> Progress {
-    let declared = Declared::with_status(&cluster.spec, Some(status)).zones;
-    let pending = declared.iter().find(|(target, settings)| {
-        let constraints = settings.as_ref().ok().and_then(|it| it.fields().remove("constraints"));
-        let Some(wanted) = constraints.filter(|it| it.contains("-region=")) else { return false };
-        // An object without a configuration, as before a restore, has no rows under an old one.
-        status.zone_configs.iter().any(|row| {
-            row.target == target.to_string()
-                && row.state != ZoneState::UserManaged
-                && row.live.get("constraints").is_some_and(|live| *live != wanted)
-        })
-    });
-    match pending.filter(|_| cluster.is_coordinator()) {
-        Some((target, _)) => Progress::waiting(&format!("waiting for the constraints of {target}")),
-        None => Progress::done(""),
-    }
-}
-
 fn ca_progress(cluster: &CrdbCluster) -> Progress {
     if ca_bundle(cluster).is_some() {
         return Progress::done("it has its CA");
@@ -455,24 +427,6 @@ mod tests {
             assert!(check_release(&upgrading("version: v0.1.0", phase)).is_ok(), "{phase}");
         }
         assert!(check_release(&upgrading("version: v0.2.0", "Rolling")).is_ok());
-    }
-
-    #[test]
-    fn a_new_site_waits_until_its_region_is_prohibited() {
-        let mut us = site("us");
-        us.spec.topology =
-            serde_yaml::from_str("regions: [{name: a}, {name: b}, {name: c}]").unwrap();
-        us.spec.databases = serde_yaml::from_str("[{name: shop, regions: [a, b]}]").unwrap();
-        let is_done = |live: &str| {
-            let row = format!("[{{target: DATABASE shop, state: Pending, live: {{{live}}}}}]");
-            let zone_configs = serde_yaml::from_str(&row).unwrap();
-            let status = CrdbClusterStatus { zone_configs, ..CrdbClusterStatus::default() };
-            zones_progress(&us, &status).result.is_some()
-        };
-        assert_eq!(
-            ["constraints: '[]'", "constraints: '[-region=c]'", ""].map(is_done),
-            [false, true, true]
-        );
     }
 
     #[test]

@@ -1,9 +1,8 @@
 //! Observes the other sites of a database, through a local node.
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use crdb_api::v1alpha1::{CrdbCluster, Liveness, Membership, MultiCluster, Power, SiteLink};
+use crdb_api::v1alpha1::{CrdbCluster, Liveness, Membership, MultiCluster, Power};
 use crdb_operator_core::observed::{Observed, Records};
 use crdb_operator_core::planner::probe_targets;
 use crdb_operator_core::sites::SiteObjects;
@@ -13,6 +12,7 @@ use kube::core::{DeserializeGuard, NamespaceResourceScope, Resource};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
+use crate::admin::Probes;
 use crate::cluster::context::Context;
 use crate::cluster::site_bundle;
 use crate::cluster::state::{CachedProbes, ClusterKey};
@@ -33,13 +33,14 @@ pub(super) async fn read(
     observed: &mut Observed,
 ) {
     let Some(spec) = &desired.spec.multi_cluster else { return };
-    let (records, links, stop_check) = tokio::join!(
+    let (records, probes, stop_check) = tokio::join!(
         records(ctx, key, observed),
-        links(ctx, key, spec, observed),
+        probes(ctx, key, spec, observed),
         stop_check(ctx, desired, observed),
     );
     let sites = &mut observed.sites;
-    (sites.links, sites.stop_check) = (links.unwrap_or_default(), stop_check);
+    let Probes { links, join_refusal } = probes.unwrap_or_default();
+    (sites.links, sites.join_refusal, sites.stop_check) = (links, join_refusal, stop_check);
     match records.transpose() {
         Ok(records) => sites.records = records,
         Err(error) => sites.error = Some(error),
@@ -108,29 +109,25 @@ async fn records(
     }))
 }
 
-async fn links(
+async fn probes(
     ctx: &Context,
     key: &ClusterKey,
     spec: &MultiCluster,
     observed: &Observed,
-) -> Option<BTreeMap<String, Vec<SiteLink>>> {
+) -> Option<Probes> {
     let (slot, targets) = probe_targets(spec, observed)?;
     if let Some(cached) = ctx.clusters.with(key, |state| state.probes.clone())
         && cached.targets == targets
         && cached.at.elapsed() < ctx.limits.site_probe_interval
     {
-        return Some(cached.links);
+        return Some(cached.results);
     }
     let node = ctx.admin.target(&key.namespace, slot, observed)?;
     let results = ctx.admin.probe(&node, &targets).await;
     let results = results.inspect_err(|error| tracing::debug!(%error, "cannot probe")).ok()?;
-    let mut links = BTreeMap::<_, Vec<_>>::new();
-    for (target, result) in targets.iter().zip(results) {
-        links.entry(target.site.clone()).or_default().push(result);
-    }
-    let cached = CachedProbes { at: Instant::now(), targets, links: links.clone() };
+    let cached = CachedProbes { at: Instant::now(), targets, results: results.clone() };
     ctx.clusters.with(key, |state| state.probes = Some(cached));
-    Some(links)
+    Some(results)
 }
 
 async fn stop_check(

@@ -8,6 +8,7 @@ use crdb_proto::admin::{
     ProbeRequest, ProbeResponse, SiteRecordsResponse, UpdateSiteRecordRequest,
 };
 use futures::future::join_all;
+use prost::Message;
 use tonic::Status;
 
 use super::errors::invalid;
@@ -35,7 +36,8 @@ pub(super) async fn update(
         site_records::check_site_name(&record.site).map_err(invalid)?;
     }
     let bytes_max = process.limits().site_record_bytes_max;
-    if record.body.len() > bytes_max {
+    if record.body.len() + record.join_regions.as_ref().map_or(0, Message::encoded_len) > bytes_max
+    {
         return Err(invalid(&format!("a site record has at most {bytes_max} bytes")));
     }
     site_records::check_version(process.version.get())?;
@@ -111,6 +113,8 @@ pub(super) async fn probe(
     }
     let results = join_all(request.targets.iter().map(|target| prober.probe(target))).await;
     let (Prober { cluster_id, site, .. }, padding) = (prober, request.padding);
+    let join_refusal =
+        slot.identity().is_none().then(|| process.forming.join_refusal.lock().clone());
     Ok(ProbeResponse {
         results,
         padding,
@@ -118,5 +122,6 @@ pub(super) async fn probe(
         site,
         now_nanos: wall_nanos(),
         from_site_removed,
+        join_refusal: join_refusal.unwrap_or_default(),
     })
 }

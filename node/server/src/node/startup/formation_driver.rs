@@ -9,7 +9,7 @@ use crdb_proto::peer::{JoinRequest, JoinResponse};
 use crdb_settings::Version;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tonic::Status;
+use tonic::{Code, Status};
 use tracing::{info, warn};
 use uuid::Uuid;
 
@@ -213,6 +213,9 @@ impl FormationDriver<'_> {
         // The peer will admit this node shortly, so `--background` should keep waiting.
         if detail(status).is_some_and(|detail| detail.reason == STARTING) {
             return;
+        }
+        if status.code() == Code::FailedPrecondition {
+            status.message().clone_into(&mut self.process.forming.join_refusal.lock());
         }
         self.process.forming.machine.lock().peer_unreachable(peer);
         if now > self.last_warning + WARNING_INTERVAL {

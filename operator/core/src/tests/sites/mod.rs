@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use self::world::{BROKEN, NAMES, Site, World, object};
 use crate::Limits;
-use crate::observed::{NodeResponse, RangeCounts, Records, StoredZoneConfig, ZoneConfigsView};
+use crate::observed::{NodeResponse, RangeCounts, Records, StoredZoneConfig};
 use crate::plan::Step;
 use crate::planner::{can_read_zone_configs, plan, probe_targets};
 use crate::sites::{Lease, LeaseState, RawRecord};
@@ -238,31 +238,81 @@ fn a_handover_changes_no_zone_configuration() {
 
 #[test]
 fn a_new_region_gets_nodes_only_after_the_coordinator_has_prohibited_it() {
-    let patch = json!({
-        "topology": {"regions": NAMES.map(|it| json!({"name": it}))},
-        "pools": [
-            {"name": "a", "region": "eu", "nodes": 1}, {"name": "b", "region": "ap", "nodes": 1},
-        ],
-        "databases": [{"name": "shop", "regions": ["us", "eu"]}],
-    });
-    let (world, desired) = (World::new(0), validate(&object("eu", &patch)).unwrap());
-    for (stored, slots) in [
-        (None, 1),
-        (Some(json!([])), 1),
-        (Some(json!([{"all": ["-region=sa"]}])), 1),
-        (Some(json!([{"all": ["-region=ap"]}])), 2),
-        (Some(json!([{"all": ["+region=eu"]}])), 2),
+    let topology = json!({"regions": NAMES.map(|it| json!({"name": it}))});
+    let pool = |name, region| json!({"name": name, "region": region, "nodes": 1});
+    let follower = json!({"topology": topology, "pools": [pool("a", "eu"), pool("b", "ap")]});
+    let follower = validate(&object("eu", &follower)).unwrap();
+    for (database, stored, admitted) in [
+        ("shop", json!([]), "eu us"),
+        ("shop", json!([{"all": ["-region=sa"]}]), "eu us"),
+        ("shop", json!([{"all": ["-region=ap"]}]), "ap eu us"),
+        ("shop", json!([{"all": ["+region=eu"]}]), " ap eu us"),
+        ("misspelled", json!([{"all": ["-region=us"]}]), "us"),
     ] {
-        let mut observed = world.observe(1);
-        observed.zone_configs = stored.clone().map(|constraints| {
-            let settings = serde_json::from_value(json!({"constraints": constraints})).unwrap();
-            let zone =
-                ("DATABASE shop".parse().unwrap(), StoredZoneConfig { settings, ours: true });
-            ZoneConfigsView { stored: [zone].into(), ..ZoneConfigsView::default() }
-        });
-        let plan = plan(&desired, &world.sites[1].status, &observed, "", &Limits::default());
+        let mut world = World::new(0);
+        let settings = serde_json::from_value(json!({"constraints": stored})).unwrap();
+        let zone = StoredZoneConfig { settings, ours: true };
+        world.zone_configs.stored.insert("DATABASE shop".parse().unwrap(), zone);
+        let databases = json!([{"name": database, "regions": ["us", "eu"]}]);
+        world.sites[0].patch = json!({"topology": topology, "databases": databases});
+        world.run(60);
+        let regions = world.records[""].0.join_regions.clone().unwrap();
+        assert_eq!(Vec::from_iter(regions).join(" "), admitted, "{stored}");
+        let plan = plan(&follower, &world.sites[1].status, &world.observe(1), "", &<_>::default());
         let waits = plan.sites.findings.iter().any(|(_, it)| it.contains("region ap gets no node"));
-        assert_eq!((plan.slots.len(), waits), (slots, slots == 1), "{stored:?}");
+        let expected = if admitted.contains("ap") { (2, false) } else { (1, true) };
+        assert_eq!((plan.slots.len(), waits), expected, "{stored}");
+    }
+}
+
+#[test]
+fn a_silent_site_holds_the_finalization() {
+    let upgrade = json!({"finalizeAfterSeconds": 600, "canary": {"soakSeconds": 1}});
+    let mut world = World::new(0);
+    world.edit_all(&json!({"version": "v0.3.0", "upgrade": upgrade}));
+    world.run(300);
+    assert_eq!(phases(&world), [Some(UpgradePhase::AwaitingFinalize); 3]);
+    for (is_managed, finalized_by) in [(false, None), (true, Some("us"))] {
+        world.sites[1].is_managed = is_managed;
+        world.run(1200);
+        assert_eq!(world.finalized_by, finalized_by);
+    }
+}
+
+#[test]
+fn a_rollback_that_waits_for_a_slow_node_leaves_the_lease_to_its_site() {
+    let mut world = World::new(0);
+    world.edit_all(&json!({"version": "v0.3.0", "upgrade": {"canary": {"soakSeconds": 1}}}));
+    world.run(300);
+    let desired = validate(&object("us", &json!({}))).unwrap();
+    for is_slow in [false, true] {
+        let mut observed = world.observe(0);
+        for response in observed.responses.values_mut() {
+            let NodeResponse::Member { view, .. } = response else { continue };
+            view.remote[0].faults.slowness = is_slow.then(|| "slow disk".to_owned());
+        }
+        let plan = plan(&desired, &world.sites[0].status, &observed, "", &Limits::default());
+        assert_eq!(plan.upgrade.status.unwrap().phase, UpgradePhase::RollingBack);
+        assert_eq!(plan.sites.lease_request.is_none(), is_slow);
+    }
+}
+
+#[test]
+fn a_short_outage_of_the_objecting_site_does_not_release_refused_stops() {
+    let (stop, limits) = (json!({"power": "Stopped"}), Limits::default());
+    let mut world = World::new(0);
+    world.edit_all(&stop);
+    world.sites[2].patch = json!({});
+    world.run(60);
+    let desired = validate(&object("us", &stop)).unwrap();
+    for (downtime, is_deferred) in [(limits.lease_failover, true), (limits.site_silence(), false)] {
+        let mut observed = world.observe(0);
+        for response in observed.responses.values_mut() {
+            let NodeResponse::Member { view, .. } = response else { continue };
+            (view.remote[1].liveness, view.remote[1].downtime) = (Liveness::Suspect, downtime);
+        }
+        let plan = plan(&desired, &world.sites[0].status, &observed, "", &limits);
+        assert_eq!(plan.sites.is_stop_deferred, is_deferred);
     }
 }
 
@@ -339,6 +389,7 @@ fn a_rebuilt_site_neither_initializes_nor_restores() {
     let empty = NodeResponse::Uninitialized { store_uuid: "new".to_owned() };
     observed.responses.values_mut().for_each(|response| *response = empty.clone());
     observed.sites.records = None;
+    observed.sites.join_refusal = Some("a refusal".to_owned());
     let desired =
         validate(&object("us", &json!({"restore": {"storage": {"url": "s3://b"}}}))).unwrap();
     let plan =
@@ -347,14 +398,14 @@ fn a_rebuilt_site_neither_initializes_nor_restores() {
         (plan.step, plan.restore.is_pending, plan.sites.is_closed),
         (Step::None, false, true)
     );
-    assert!(plan.waiting.unwrap().contains("has joined the other sites"));
+    assert!(plan.waiting.unwrap().ends_with("has joined the other sites: a refusal"));
 }
 
 #[test]
 fn the_removal_of_the_restoring_site_does_not_open_the_database() {
     let mut world = World::new(0);
     let body = json!({"format": 1, "content": {"isRestoring": true}}).to_string();
-    let record = RawRecord { site: "lost".to_owned(), revision: 1, removed: false, body };
+    let record = RawRecord { site: "lost".to_owned(), revision: 1, body, ..RawRecord::default() };
     world.records.insert(record.site.clone(), (record, 0));
     let mut sites = json!(object("us", &json!({})).spec.multi_cluster.unwrap().sites);
     sites.as_array_mut().unwrap().push(json!({"name": "lost", "state": "Removed"}));
