@@ -242,7 +242,7 @@ async fn declare_user(site: &Fixture, password: &str) -> Result<()> {
 
 #[tokio::test]
 async fn an_object_is_ready_at_another_site_only_if_the_coordinator_has_applied_it() -> Result<()> {
-    let ([mut us, eu, ap], _) = Box::pin(three_sites("objects")).await?;
+    let ([mut us, eu, ap], mut entries) = Box::pin(three_sites("objects")).await?;
     let password = async |reason| {
         eu.user_is("app", reason).await?;
         let secret = eu.api::<Secret>().get_opt("app-credentials").await?;
@@ -286,5 +286,24 @@ async fn an_object_is_ready_at_another_site_only_if_the_coordinator_has_applied_
     us.database.cut_off(POD);
     eu.wait_for_reason("prod", DEGRADED, "NodeDown").await?;
     users.delete("app", &DeleteParams::default()).await?;
-    eu.user_is("app", "ClusterNotReady").await.map(drop)
+    eu.user_is("app", "ClusterNotReady").await?;
+    for site in [&eu, &ap] {
+        site.change("prod", sites_patch(json!({"coordinator": "eu"}))).await?;
+    }
+    let is_gone = async || users.get_opt("app").await?.is_none().then_some(()).context("it exists");
+    eu.until("the successor has dropped the user", is_gone).await?;
+
+    // An invalid spec keeps the status of the former coordinator from changing.
+    entries[0]["cidrs"] = json!(["10.0.0.1/16"]);
+    us.change("prod", sites_patch(json!({"sites": entries}))).await?;
+    declare_user(&us, "fourth").await?;
+    us.database.reconnect(POD);
+    us.run(&[])?;
+    us.until("the former coordinator applies no user", async || {
+        let status = us.api::<CrdbUser>().get("app").await?.status.unwrap_or_default();
+        let ready = conditions::find(&status.conditions, READY).context("no status")?;
+        ensure!(ready.message.contains("eu is the coordinator now"), "{ready:?}");
+        Ok(())
+    })
+    .await
 }

@@ -93,7 +93,12 @@ impl Reconciler<'_> {
         let cluster = self.cluster(&self.schedule.spec.cluster).await?;
         let coordinator_objects =
             cluster.as_ref().and_then(|it| self.ctx.clusters.coordinator_objects(it));
-        Ok(ScheduleObserved { cluster, backups, coordinator_objects, now: now().0.as_second() })
+        let coordinator_error = match &cluster {
+            Some(cluster) => Box::pin(access::confirm_coordinator(self.ctx, cluster)).await.err(),
+            None => None,
+        };
+        let now = now().0.as_second();
+        Ok(ScheduleObserved { cluster, backups, coordinator_objects, coordinator_error, now })
     }
 
     async fn follow_interval(

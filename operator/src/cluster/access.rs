@@ -4,18 +4,23 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crdb_api::conditions;
 use crdb_api::names::{self, SlotName};
 use crdb_api::v1alpha1::CrdbCluster;
 use crdb_operator_core::observed::{KeyPair, PrivateKey, TlsSecrets, Trust, Validity, VolumeView};
+use crdb_proto::admin::SiteRecordsRequest;
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_tls::{Authority, CertificateInfo, Subject};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt as _};
+use tokio::time::Instant;
 use tonic::transport::Channel;
 
 use super::certificates::{certificate, decode_credentials, decode_trust, is_ours, tls_validity};
 use super::context::Context;
 use super::observe::{ClusterRef, claims, read_objects, volume_view};
+use super::state::ClusterKey;
+use crate::admin::{decode_records, describe_status};
 
 /// The error for a cluster that cannot be used at the moment.
 #[derive(Debug, thiserror::Error)]
@@ -81,6 +86,38 @@ pub(crate) async fn admin_client_with(
         }
     }
     Err(AccessError::Unavailable(problem))
+}
+
+/// Checks the status of a site that calls itself the coordinator against the database. The status
+/// is outdated after the operator was down, and while the spec is invalid.
+pub(crate) async fn confirm_coordinator(
+    ctx: &Context,
+    cluster: &CrdbCluster,
+) -> Result<(), String> {
+    let (Some(spec), Some(status)) = (&cluster.spec.multi_cluster, &cluster.status) else {
+        return Ok(());
+    };
+    let key = ClusterKey::of(cluster);
+    let confirmed = ctx.clusters.with(&key, |state| state.coordinator_confirmed_at);
+    if !cluster.is_coordinator()
+        || !conditions::is_true(&status.conditions, conditions::AVAILABLE)
+        || confirmed.is_some_and(|at| at.elapsed() < ctx.limits.site_poll_interval)
+    {
+        return Ok(());
+    }
+    let unknown = |why| format!("cannot read which site is the coordinator: {why}");
+    let client = Box::pin(admin_client(ctx, cluster)).await;
+    let mut client = client.map_err(|error| unknown(error.to_string()))?;
+    let found = client.site_records(SiteRecordsRequest {}).await;
+    let found = found.map_err(|error| unknown(describe_status(&error)))?;
+    let coordinator = decode_records(found.into_inner())?.shared.body.coordinator;
+    if coordinator != spec.site {
+        return Err(format!(
+            "this site's status is outdated: {coordinator} is the coordinator now"
+        ));
+    }
+    ctx.clusters.with(&key, |state| state.coordinator_confirmed_at = Some(Instant::now()));
+    Ok(())
 }
 
 /// Reads the volume claims that a cluster of this name has, or would adopt.

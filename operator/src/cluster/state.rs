@@ -97,6 +97,8 @@ pub(super) struct ClusterState {
     pub(super) preflights: Option<CachedPreflights>,
     pub(super) probes: Option<CachedProbes>,
     pub(super) coordinator_objects: Option<SiteObjects>,
+    /// The time at which the site records last named this site as the coordinator.
+    pub(super) coordinator_confirmed_at: Option<Instant>,
     /// The digests of accepted logins that are not in the site record yet, by CrdbUser.
     pub(super) logins: BTreeMap<String, String>,
     /// The labels of machines, each with the time at which they were read.

@@ -15,6 +15,7 @@ pub(super) async fn observe(ctx: &Context, user: &CrdbUser) -> Result<Observed, 
     let clusters = Api::<CrdbCluster>::namespaced(ctx.client.clone(), &namespace);
     let Some(object) = clusters.get_opt(&user.spec.cluster).await? else { return Ok(observed) };
     observed.coordinator_objects = ctx.clusters.coordinator_objects(&object);
+    observed.coordinator_error = Box::pin(access::confirm_coordinator(ctx, &object)).await.err();
     if user.metadata.deletion_timestamp.is_some() {
         observed.cluster = Some(ClusterAccess { object, trust: None });
         return Ok(observed);

@@ -41,6 +41,8 @@ pub struct ScheduleObserved {
     pub backups: Vec<CrdbBackup>,
     /// The objects that the coordinator has listed, if the cluster is a site and they are known.
     pub coordinator_objects: Option<SiteObjects>,
+    /// The reason why the database does not confirm a status that makes this site the coordinator.
+    pub coordinator_error: Option<String>,
     /// The time in Unix seconds.
     pub now: i64,
 }
@@ -212,6 +214,9 @@ impl<'a> SchedulePlanner<'a> {
         let status = cluster.and_then(|cluster| cluster.status.as_ref());
         if !status.is_some_and(|it| conditions::is_true(&it.conditions, conditions::AVAILABLE)) {
             return Err(Reason::ClusterNotReady.with(format!("cluster {name} is not Available")));
+        }
+        if let Some(error) = &self.observed.coordinator_error {
+            return Err(Reason::ClusterNotReady.with(error));
         }
         let Some((cluster, site)) = cluster.zip(self.remote_coordinator()) else { return Ok(()) };
         let comparison = match &self.observed.coordinator_objects {

@@ -27,6 +27,8 @@ pub struct Observed {
     pub applied_password: Option<Password>,
     /// The objects that the coordinator has listed, if the cluster is a site and they are known.
     pub coordinator_objects: Option<SiteObjects>,
+    /// The reason why the database does not confirm a status that makes this site the coordinator.
+    pub coordinator_error: Option<String>,
     /// The time in Unix seconds.
     pub now: i64,
 }

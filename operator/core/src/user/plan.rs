@@ -147,7 +147,7 @@ fn plan_update(
         return Ok(Plan::SecretOnly(Box::new(update)));
     }
     let is_managed = manages(user, cluster_id);
-    let unreachable = obstacle(&cluster.object);
+    let unreachable = obstacle(&cluster.object, observed);
     // A user that exists is kept up as far as possible: a revocation must not wait for a password,
     // nor a renewal for the database.
     if !is_managed && let Some(problem) = login.as_ref().err().or(unreachable.as_ref()) {
@@ -216,10 +216,12 @@ fn plan_deletion(user: &CrdbUser, observed: &Observed, limits: &Limits) -> Plan 
         }
         return release("this site is not the coordinator");
     }
-    match obstacle(&cluster.object) {
+    // A former coordinator may have created the user.
+    let must_succeed = manages(user, id) || cluster.object.spec.multi_cluster.is_some();
+    match obstacle(&cluster.object, observed) {
         // Even without a record: the operator may have stopped just after creating the user.
-        None => Plan::Drop { must_succeed: manages(user, id) },
-        Some(_) if !manages(user, id) => release("this CrdbUser does not manage it"),
+        None => Plan::Drop { must_succeed },
+        Some(_) if !must_succeed => release("this CrdbUser does not manage it"),
         Some(Problem { reason, message }) => Plan::Wait(reason.with(format!(
             "the user cannot be dropped: {message}. To keep it, set spec.deletionPolicy to Retain"
         ))),
@@ -241,7 +243,7 @@ fn initialized_id(cluster: &CrdbCluster) -> Option<&str> {
 }
 
 /// Returns the reason why the database is not called now.
-fn obstacle(cluster: &CrdbCluster) -> Option<Problem> {
+fn obstacle(cluster: &CrdbCluster, observed: &Observed) -> Option<Problem> {
     let name = cluster.metadata.name.as_deref().unwrap_or_default();
     if cluster.spec.reconcile == Reconcile::Paused {
         let text = format!("spec.reconcile of cluster {name} is Paused");
@@ -252,6 +254,9 @@ fn obstacle(cluster: &CrdbCluster) -> Option<Problem> {
     }
     if cluster.awaits_restore() {
         return Some(Reason::ClusterNotReady.with(format!("cluster {name} is not restored yet")));
+    }
+    if let Some(error) = &observed.coordinator_error {
+        return Some(Reason::ClusterNotReady.with(error.clone()));
     }
     let list = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     (!conditions::is_true(list, conditions::AVAILABLE))

@@ -63,7 +63,10 @@ async fn objects(
 ) -> Result<SiteObjects, kube::Error> {
     let (published, is_coordinator) =
         (records.coordinator_objects(), records.shared.body.coordinator == site);
-    ctx.clusters.with(key, |state| state.coordinator_objects = published.cloned());
+    ctx.clusters.with(key, |state| {
+        state.coordinator_objects = published.cloned();
+        state.coordinator_confirmed_at = is_coordinator.then(Instant::now);
+    });
     let schedules = list(ctx, &key.namespace).await?;
     let users = if is_coordinator { list(ctx, &key.namespace).await? } else { Vec::new() };
     let mut logins = published.map(SiteObjects::logins).unwrap_or_default();

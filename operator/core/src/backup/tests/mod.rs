@@ -266,7 +266,13 @@ impl Scenario {
         let (cluster, mut backups) = (from_value(self.cluster.clone())?, self.backups.clone());
         backups.push(from_value(self.backup.clone())?);
         let (observed, limits) = (
-            ScheduleObserved { cluster, backups, coordinator_objects: None, now: self.now },
+            ScheduleObserved {
+                cluster,
+                backups,
+                coordinator_objects: None,
+                coordinator_error: None,
+                now: self.now,
+            },
             self.limits,
         );
         let mut planner = SchedulePlanner::new(&schedule, &observed, &limits);
