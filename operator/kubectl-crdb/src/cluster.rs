@@ -78,6 +78,11 @@ fn choose(
     named: Option<&str>,
     namespace: &str,
 ) -> Result<CrdbCluster, Failure> {
+    // The scratch cluster of a drill must not make the default ambiguous while that runs.
+    let is_scratch = |it: &CrdbCluster| it.labels().contains_key(crdb_api::keys::LABEL_DRILL);
+    if !list.iter().all(is_scratch) {
+        list.retain(|it| !is_scratch(it));
+    }
     match (list.len(), named) {
         (0, Some(name)) => {
             Err(Failure::new(format!("no CrdbCluster {name:?} in namespace {namespace:?}"))
@@ -135,6 +140,15 @@ pub(crate) mod tests {
     /// Returns a mock API that gives the same response to every request.
     fn mock_api(code: u16, body: &'static str) -> Api<CrdbCluster> {
         Api::namespaced(mock_client(move |_| (code, body.into())), "db")
+    }
+
+    #[test]
+    fn a_scratch_cluster_is_the_default_only_if_it_is_alone() {
+        let mut scratch = named("drill");
+        scratch.labels_mut().insert(crdb_api::keys::LABEL_DRILL.to_owned(), "hourly".to_owned());
+        let default = |list| choose(list, None, "db").unwrap().name_any();
+        assert_eq!(default(vec![scratch.clone(), named("prod")]), "prod");
+        assert_eq!(default(vec![scratch]), "drill");
     }
 
     #[tokio::test]
