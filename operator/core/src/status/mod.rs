@@ -428,7 +428,8 @@ impl StatusInputs<'_> {
             sites::withhold(&mut updates, halt);
         } else if self.plan.sites.is_closed {
             let orphaned = self.plan.sites.is_restore_orphaned.then(restore::orphaned);
-            restore::withhold(&mut updates, orphaned.as_ref());
+            let unread = self.observed.sites.records.is_none().then(restore::unread);
+            restore::withhold(&mut updates, orphaned.or(unread).as_ref());
         }
         updates
     }

@@ -33,3 +33,10 @@ pub(super) fn orphaned() -> InitialRestoreStatus {
         collection: None,
     }
 }
+
+/// Returns the state at a site that cannot tell whether another one restores the database.
+pub(super) fn unread() -> InitialRestoreStatus {
+    let text = "the SQL Service stays closed until the site records show that no restore runs";
+    let state = InitialRestoreState::Restoring;
+    InitialRestoreStatus { state, message: text.to_owned(), collection: None }
+}

@@ -95,7 +95,9 @@ impl JointPlan {
         operations.extend(is_held.then(|| remove("upgrade.paused")));
         let mut change = match plan(cluster) {
             Err(failure) if (is_old || rollback.is_some()) && failure == no_upgrade() => {
-                Change { operations, ..Change::default() }
+                let warning = "it has completed the upgrade, so it is resumed for its rollback";
+                let warnings = Vec::from_iter(is_held.then(|| warning.to_owned()));
+                Change { operations, warnings, ..Change::default() }
             }
             Ok(_) if self.goal == Goal::Finalized && !cluster.is_coordinator() => Change::default(),
             planned => planned?,
