@@ -22,6 +22,7 @@ INSERT INTO shop.keyless VALUES (1, 'x'), (1, 'x'), (NULL, NULL);
 CREATE TABLE shop.pair (a STRING, b INT, v STRING, PRIMARY KEY (a, b DESC));
 INSERT INTO shop.pair SELECT (g % 5)::STRING, g, repeat('v', g * 20) FROM generate_series(1, 200) g;
 ALTER TABLE shop.pair CONFIGURE ZONE USING gc.ttlseconds = 1234;
+ALTER TABLE shop.pair CONFIGURE ZONE USING constraints = '[-region=moon|mars]';
 ALTER TABLE shop.pair SPLIT AT VALUES ('3');
 ALTER TABLE shop.pair UNSPLIT AT VALUES ('3');
 CREATE TABLE shop.users (id INT PRIMARY KEY, region STRING NOT NULL, name STRING)

@@ -21,7 +21,7 @@ pub struct Constraint {
     pub prohibited: bool,
     /// The key of a locality tier, such as `region`.
     pub key: String,
-    /// The value of that tier, such as `eu`.
+    /// The value of that tier, such as `eu`, or alternatives, such as `eu|us`.
     pub value: String,
 }
 
@@ -29,10 +29,19 @@ impl Constraint {
     /// Whether `store` satisfies this constraint.
     #[must_use]
     pub fn allows(&self, store: &StoreInfo) -> bool {
-        let there = store.locality.iter().any(|(key, value)| {
-            (key.as_str(), value.as_str()) == (self.key.as_str(), self.value.as_str())
-        });
-        there != self.prohibited
+        self.allows_tiers(store.locality.iter().map(|(key, value)| (&**key, &**value)))
+    }
+
+    /// Whether a node with these locality tiers satisfies this constraint.
+    pub fn allows_tiers<'a>(&self, mut tiers: impl Iterator<Item = (&'a str, &'a str)>) -> bool {
+        // The value of a tier may contain the separator.
+        let names = |value| self.value == value || self.values().any(|it| it == value);
+        tiers.any(|(key, value)| key == self.key && names(value)) != self.prohibited
+    }
+
+    /// Returns the alternatives of the value.
+    pub fn values(&self) -> impl Iterator<Item = &str> + Clone {
+        self.value.split('|')
     }
 }
 

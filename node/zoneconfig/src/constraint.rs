@@ -89,7 +89,7 @@ fn strings<'v>(list: &'v [Value], format: &str) -> Result<Vec<&'v str>, ZoneErro
     list.iter().map(text).collect()
 }
 
-/// Reads `+key=value` or `-key=value`.
+/// Reads `+key=value` or `-key=value`. The value may have alternatives, as in `a|b`.
 fn parse_constraint(text: &str) -> Result<Constraint, ZoneError> {
     let text = text.trim();
     let (prohibited, condition) = match (text.strip_prefix('+'), text.strip_prefix('-')) {

@@ -140,6 +140,14 @@ impl ZoneConfig {
             || set(&self.lease_preferences)
     }
 
+    /// Whether a constraint has alternatives, which nodes before version 0.2 take for one value.
+    #[must_use]
+    pub fn has_alternatives(&self) -> bool {
+        let lists = [&self.constraints, &self.voter_constraints, &self.lease_preferences];
+        let mut all = lists.into_iter().flatten().flatten().flat_map(|set| &set.constraints);
+        all.any(|it| it.values().count() > 1)
+    }
+
     /// Checks that some node meets each required constraint that was not there `before`.
     pub(crate) fn check_matches(&self, before: &Self, rules: &Rules) -> Result<(), ZoneError> {
         let pairs = [
@@ -151,8 +159,8 @@ impl ZoneConfig {
         let constraints =
             changed.flat_map(|(now, _)| now).flatten().flat_map(|set| &set.constraints);
         for constraint in constraints.filter(|constraint| !constraint.prohibited) {
-            let wanted = (&constraint.key, &constraint.value);
-            let met = rules.localities.iter().flatten().any(|(key, value)| (key, value) == wanted);
+            let tiers = rules.localities.iter().flatten().map(|(key, value)| (&**key, &**value));
+            let met = constraint.allows_tiers(tiers);
             ensure(met, || {
                 format!(
                     "constraint \"{constraint}\" matches no existing nodes within the cluster - did \
@@ -184,12 +192,13 @@ fn check_sets(sets: &[Conjunction], replicas: u64) -> Result<(), ZoneError> {
 /// prohibited.
 fn check_compatible(set: &Conjunction) -> Result<(), ZoneError> {
     let clash = |a: &Constraint, b: &Constraint| {
-        let same = a.value == b.value;
+        let names = |it: &Constraint, value: &str| it.values().any(|own| own == value);
         a.key == b.key
             && match (a.prohibited, b.prohibited) {
-                (false, false) => !same,
+                (false, false) => !a.values().any(|it| names(b, it)),
+                (false, true) => a.values().all(|it| names(b, it)),
+                (true, false) => b.values().all(|it| names(a, it)),
                 (true, true) => false,
-                _ => same,
             }
     };
     for (at, first) in set.constraints.iter().enumerate() {

@@ -52,6 +52,21 @@ fn change(zones: &mut ZoneConfigs, path: &ZonePath, change: &ZoneChange) -> Chan
     changed
 }
 
+#[test]
+fn alternatives_allow_only_their_values_and_survive_printing() {
+    let text = r#"["+region=eu|ap", -region=ap]"#;
+    let fields =
+        [("constraints", text), ("num_voters", "3"), ("voter_constraints", "[+region=eu]")];
+    let changed = change(&mut ZoneConfigs::default(), &table(), &set(&fields).unwrap());
+    let ChangeOutcome::Store(config) = changed else { panic!("{changed:?}") };
+    assert!(config.has_alternatives());
+    let sets = config.constraints.unwrap();
+    assert_eq!(constraint::text(&sets), text);
+    let allows = |tier| sets[0].constraints[0].allows_tiers([tier].into_iter());
+    let tiers = [("region", "ap"), ("region", "eu|ap"), ("region", "e"), ("zone", "eu")];
+    assert_eq!(tiers.map(allows), [true, true, false, false]);
+}
+
 /// Changes that are refused, as fields with their values.
 const REFUSED: &[&[(&str, &str)]] = &[
     &[("num_replicas", "0")],
@@ -73,6 +88,9 @@ const REFUSED: &[&[(&str, &str)]] = &[
     &[("constraints", "[+region=eu, +region=us]")],
     &[("constraints", "[+region=eu, -region=eu]")],
     &[("constraints", "[+region=mars]")],
+    &[("constraints", "[+region=mars|moon]")],
+    &[("constraints", "[+region=eu|ap, +region=us]")],
+    &[("constraints", "[-region=eu|us, +region=us]")],
     &[("constraints", "[-region=mars, +region=]")],
     &[("constraints", "+region=eu")],
     &[("constraints", "[1]")],
@@ -122,6 +140,9 @@ fn invalid_configurations_are_rejected_with_a_reason() {
         incompatible zone constraints: "+region=eu" and "+region=us"
         incompatible zone constraints: "+region=eu" and "-region=eu"
         constraint "+region=mars" matches no existing nodes within the cluster - did you enter it correctly?
+        constraint "+region=mars|moon" matches no existing nodes within the cluster - did you enter it correctly?
+        incompatible zone constraints: "+region=eu|ap" and "+region=us"
+        incompatible zone constraints: "-region=eu|us" and "+region=us"
         constraint "+region=" must have the form +key=value
         invalid constraints format. expected an array of strings or a map of strings to ints
         invalid constraints format. expected an array of strings or a map of strings to ints

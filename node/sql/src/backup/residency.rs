@@ -228,6 +228,11 @@ mod tests {
         for (constraint, localities, route) in [
             ("+region=eu", &both[..], Route::Regional("region=eu")),
             ("-region=us", &both, Route::Regional("region=eu")),
+            (
+                "+region=ap|eu",
+                &["region=ap", "region=us", "region=eu"],
+                Route::Regional("region=eu"),
+            ),
             ("+zone=b", &both, Route::Regional("region=eu")),
             ("+disk=ssd", &both, Route::Unbound),
             ("+region=eu", &[], Route::Displaced),

@@ -64,8 +64,8 @@ impl Topology {
         sets.filter(|set| !set.constraints.is_empty()).find_map(|set| {
             let needed = set.replicas.or(config.num_replicas?.try_into().ok())?;
             let allowed = self.members().filter(|node| {
-                let mut all = set.constraints.iter();
-                all.all(|it| (tier(node, &it.key) == Some(it.value.as_str())) != it.prohibited)
+                let tiers = || node.locality.iter().map(|it| (&*it.key, &*it.value));
+                set.constraints.iter().all(|it| it.allows_tiers(tiers()))
             });
             let nodes = allowed.count();
             let constraints: Vec<String> = set.constraints.iter().map(|c| c.to_string()).collect();

@@ -81,6 +81,7 @@ impl SqlNode {
         let features =
             "non-voters, even numbers of replicas, lease preferences and owners of zones";
         let placement = self.require_version(Version::PLACEMENT, features).await;
+        let alternatives = self.require_version(Version::V0_2, "alternatives in constraints").await;
         let range_max_bytes_min =
             i64::try_from(self.limits.range_max_bytes_min).unwrap_or(i64::MAX);
         let rules = Rules { range_max_bytes_min, localities: self.node_localities().await? };
@@ -97,6 +98,9 @@ impl SqlNode {
                     ChangeOutcome::Store(config) => Some(config),
                     ChangeOutcome::Remove => None,
                 };
+                if config.as_ref().is_some_and(ZoneConfig::has_alternatives) {
+                    alternatives.clone()?;
+                }
                 let mut change = Change::new(snapshot);
                 match &config {
                     Some(config) => change.put_zone(path.id(), config),

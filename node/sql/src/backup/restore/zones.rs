@@ -118,9 +118,8 @@ pub(super) fn final_zones(
 /// Fails if a configuration has constraints that none of the nodes satisfies.
 pub(super) fn check_localities(zones: &Zones, nodes: &[Locality]) -> Result<()> {
     let satisfies = |set: &Conjunction, node: &Locality| {
-        let has =
-            |key: &String, value: &String| node.iter().any(|it| (&it.0, &it.1) == (key, value));
-        set.constraints.iter().all(|it| has(&it.key, &it.value) != it.prohibited)
+        let tiers = || node.iter().map(|(key, value)| (&**key, &**value));
+        set.constraints.iter().all(|it| it.allows_tiers(tiers()))
     };
     let mut sets = zones.values().flat_map(constraint_sets).filter(|it| !it.constraints.is_empty());
     let Some(unmet) = sets.find(|set| !nodes.iter().any(|node| satisfies(set, node))) else {

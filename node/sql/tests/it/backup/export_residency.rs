@@ -181,6 +181,14 @@ fn a_cluster_of_the_previous_release_gets_no_new_task() {
 }
 
 #[test]
+fn a_cluster_of_the_previous_release_stores_no_alternatives() {
+    let change = "ALTER TABLE t CONFIGURE ZONE USING constraints = '[+region=eu|ap]'";
+    let error = block_on(run(&mut cluster_at(Version::SCALE).session(0), change)).unwrap_err();
+    assert!(error.message.contains("need version 0.2"), "{error:?}");
+    block_on(run(&mut cluster().session(0), change)).unwrap();
+}
+
+#[test]
 fn another_regional_destination_begins_a_chain_at_once() {
     let cluster = cluster();
     let uris = |eu: &str| format!("('memory://b', 'memory://{eu}?COCKROACH_LOCALITY=region%3Deu')");

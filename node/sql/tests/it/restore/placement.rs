@@ -78,6 +78,20 @@ fn no_row_is_loaded_into_a_range_outside_its_region() {
 }
 
 #[test]
+fn alternatives_exclude_a_region_that_the_source_did_not_have() {
+    let script = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1);\
+                  ALTER DATABASE d CONFIGURE ZONE USING constraints = '[+region=us|eu]'";
+    let seed = crdb_testkit::seed();
+    let name = backed_up(&cluster_with(seed, script));
+    for (region, status) in [("us", "succeeded"), ("new", "failed")] {
+        let target = with_stores(cluster(seed), region);
+        let id = start(&target, spec(&name, database("d"))).unwrap();
+        drop(block_on(target.nodes[0].adopt_job(id)));
+        assert_eq!(finish(&target, id).status, status, "{region}");
+    }
+}
+
+#[test]
 fn the_rows_of_a_canceled_restore_stay_constrained_until_they_are_collected() {
     let (seed, name) = pinned("DATABASE d");
     let target = cluster(seed);
