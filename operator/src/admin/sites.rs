@@ -10,7 +10,7 @@ use crdb_operator_core::planner::ProbeTarget;
 use crdb_operator_core::sites::RawRecord;
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{
-    self, JoinRegions, ProbeRequest, ProbeResult, ProbeStage, SiteRecord, SiteRecordsRequest,
+    self, ProbeRequest, ProbeResult, ProbeStage, SiteRecord, SiteRecordsRequest,
     SiteRecordsResponse, UpdateSiteRecordRequest, WhatIfRequest,
 };
 use tonic::transport::Channel;
@@ -42,10 +42,8 @@ impl NodeAdmin {
         target: &NodeAddress,
         write: &RecordWrite,
     ) -> Result<(), CallError> {
-        let RawRecord { site, revision, removed, join_regions, body } = write.record.clone();
-        let join_regions = join_regions.map(|it| JoinRegions { names: Vec::from_iter(it) });
-        let record =
-            Some(SiteRecord { site, revision, removed, body, join_regions, updated_at_nanos: 0 });
+        let RawRecord { site, revision, removed, body } = write.record.clone();
+        let record = Some(SiteRecord { site, revision, removed, body, updated_at_nanos: 0 });
         let request = UpdateSiteRecordRequest { record, require_health: write.requires_health };
         let call = |mut client: AdminClient<Channel>| async move {
             client.update_site_record(request).await
@@ -91,10 +89,9 @@ impl NodeAdmin {
 /// Decodes the response of `SiteRecords`.
 pub(crate) fn decode_records(found: SiteRecordsResponse) -> Result<Records, String> {
     Records::decode(found.records.into_iter().map(|record| {
-        let SiteRecord { site, revision, updated_at_nanos, removed, body, join_regions } = record;
-        let join_regions = join_regions.map(|it| it.names.into_iter().collect());
+        let SiteRecord { site, revision, updated_at_nanos, removed, body } = record;
         let age = Duration::from_nanos(found.now_nanos.saturating_sub(updated_at_nanos));
-        (RawRecord { site, revision, removed, join_regions, body }, age)
+        (RawRecord { site, revision, removed, body }, age)
     }))
 }
 

@@ -2,8 +2,8 @@
 
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{
-    InitRequest, JoinRegions, ProbeRequest, ProbeStage, ProbeTarget, SiteRecord,
-    SiteRecordsRequest, UpdateSiteRecordRequest, WhatIfRequest,
+    InitRequest, ProbeRequest, ProbeStage, ProbeTarget, SiteRecord, SiteRecordsRequest,
+    UpdateSiteRecordRequest, WhatIfRequest,
 };
 use crdb_proto::kv::NodeDescriptor;
 use crdb_proto::peer::JoinRequest;
@@ -24,19 +24,9 @@ struct SiteNode {
 
 impl SiteNode {
     async fn start(site: &str, mode: StartMode, expected: Option<&str>) -> Self {
-        Self::start_in(None, site, mode, expected).await
-    }
-
-    async fn start_in(
-        region: Option<&str>,
-        site: &str,
-        mode: StartMode,
-        expected: Option<&str>,
-    ) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let (site, expected_cluster_id) = (Some(site.to_owned()), expected.map(str::to_owned));
-        let locality = Vec::from_iter(region.map(|it| ("region".to_owned(), it.to_owned())));
-        let config = NodeConfig { site, expected_cluster_id, locality, ..config(dir.path(), mode) };
+        let config = NodeConfig { site, expected_cluster_id, ..config(dir.path(), mode) };
         let node = Node::start(config, StoreDir::open(dir.path()).unwrap()).unwrap();
         let dialer = Dialer::for_client(Timeout::Short.duration(), Timeout::Short.duration());
         let channel = dialer.channel(&node.rpc_address().to_string()).await.unwrap();
@@ -117,44 +107,12 @@ async fn a_join_needs_the_cluster_an_active_site_and_an_address_of_its_own() {
     let error = ap.admin().init(InitRequest::default()).await.unwrap_err();
     assert!(error.message().contains("--expect-cluster-id"), "{error}");
     assert_eq!(ap.probe(us.node.rpc_address(), "us").await, ProbeStage::Removed);
+    let probe = async || ap.admin().probe(ProbeRequest::default()).await.unwrap().into_inner();
+    with_timeout(async { while !probe().await.join_refusal.contains("ap was removed") {} }).await;
     us.write("ap", 1, false).await.unwrap();
     assert_eq!(with_timeout(ap.node.serving()).await.unwrap().node_id.get(), 2);
     ap.node.stop_now().await;
     us.node.stop_now().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_node_of_a_region_waits_until_that_is_admitted() {
-    let (us, id) = SiteNode::first().await;
-    let admit = async |revision, region: &str| {
-        let join_regions = Some(JoinRegions { names: vec![region.to_owned()] });
-        let record = Some(SiteRecord { revision, join_regions, ..<_>::default() });
-        let request = UpdateSiteRecordRequest { record, require_health: false };
-        us.admin().update_site_record(request).await.unwrap();
-    };
-    let start = async || {
-        let mode = join(&[us.node.rpc_address()]);
-        SiteNode::start_in(Some("west"), "eu", mode, Some(&id)).await
-    };
-    admit(0, "east").await;
-    let first = start().await;
-    let refusal = with_timeout(async {
-        loop {
-            let response = first.admin().probe(ProbeRequest::default()).await.unwrap().into_inner();
-            if !response.join_refusal.is_empty() {
-                return response.join_refusal;
-            }
-        }
-    });
-    assert!(refusal.await.contains("has not admitted region west"));
-    admit(1, "west").await;
-    with_timeout(first.node.serving()).await.unwrap();
-    admit(2, "east").await;
-    let second = start().await;
-    with_timeout(second.node.serving()).await.unwrap();
-    for site in [second, first, us] {
-        site.node.stop_now().await;
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

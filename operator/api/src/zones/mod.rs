@@ -30,19 +30,13 @@ pub struct Declared {
     pub unreadable: BTreeMap<String, String>,
 }
 
-/// The pools of the other sites of a database.
-#[derive(Clone, Debug, Default)]
-pub struct RemotePools<'a> {
-    /// The regions in which they have nodes.
-    pub regions: BTreeSet<&'a String>,
-    /// A site that has nodes without a region.
-    pub site_without_region: Option<&'a String>,
-}
+/// The regions in which the other sites of a database have nodes.
+pub type RemoteRegions<'a> = BTreeSet<&'a String>;
 
 impl Declared {
     /// Collects the zone configurations of a spec whose pools have all nodes of the database.
     pub fn of(spec: &CrdbClusterSpec) -> Declared {
-        Declared::across_sites(spec, &RemotePools::default())
+        Declared::across_sites(spec, &RemoteRegions::default())
     }
 
     /// Collects the zone configurations of a spec, with the other sites that its status reports.
@@ -53,12 +47,11 @@ impl Declared {
             let stays = matches!(row.phase, SitePhase::Joining | SitePhase::Active);
             stays && !row.node_ids.is_empty() && Some(&row.name) != own
         });
-        let regions = others.flat_map(|row| &row.regions).collect();
-        Declared::across_sites(spec, &RemotePools { regions, site_without_region: None })
+        Declared::across_sites(spec, &others.flat_map(|row| &row.regions).collect())
     }
 
-    /// Collects the zone configurations of a spec. Other sites have the `remote` pools.
-    pub fn across_sites(spec: &CrdbClusterSpec, remote: &RemotePools<'_>) -> Declared {
+    /// Collects the zone configurations of a spec. Other sites have the `remote` regions.
+    pub fn across_sites(spec: &CrdbClusterSpec, remote: &RemoteRegions<'_>) -> Declared {
         let mut declared = Declared::default();
         if let Some(replication) = &spec.replication {
             if replication.default.is_some() || !replication.zone_replicas.is_empty() {
@@ -72,8 +65,19 @@ impl Declared {
                 }
             }
         }
-        for (target, regions) in confinements(spec) {
-            declared.add(target, confined(spec, remote, regions));
+        for database in &spec.databases {
+            let name = &database.name;
+            if !database.regions.is_empty() {
+                declared.add(
+                    ZoneTarget::Database(name.clone()),
+                    confined(spec, remote, &database.regions),
+                );
+            }
+            for partition in &database.partitions {
+                let table = TableName { database: name.clone(), table: partition.table.clone() };
+                let target = ZoneTarget::Partition(table, partition.name.clone());
+                declared.add(target, confined(spec, remote, &partition.regions));
+            }
         }
         declared
     }
@@ -84,21 +88,9 @@ impl Declared {
     }
 }
 
-/// Returns each database and partition of `spec.databases` with the regions that may hold its data.
-pub fn confinements(spec: &CrdbClusterSpec) -> impl Iterator<Item = (ZoneTarget, &[String])> {
-    spec.databases.iter().flat_map(|database| {
-        let (name, regions) = (&database.name, database.regions.as_slice());
-        let whole = (!regions.is_empty()).then(|| (ZoneTarget::Database(name.clone()), regions));
-        whole.into_iter().chain(database.partitions.iter().map(|partition| {
-            let table = TableName { database: name.clone(), table: partition.table.clone() };
-            (ZoneTarget::Partition(table, partition.name.clone()), partition.regions.as_slice())
-        }))
-    })
-}
-
 fn default_settings(
     spec: &CrdbClusterSpec,
-    remote: &RemotePools<'_>,
+    remote: &RemoteRegions<'_>,
     replication: &Replication,
 ) -> Result<ZoneSettings, String> {
     let mut settings = replication.default.clone().unwrap_or_default();
@@ -124,24 +116,22 @@ fn default_settings(
 /// Returns the settings that confine data to the allowed regions.
 fn confined(
     spec: &CrdbClusterSpec,
-    remote: &RemotePools<'_>,
+    remote: &RemoteRegions<'_>,
     allowed: &[String],
 ) -> Result<ZoneSettings, String> {
     if let Some(unknown) = allowed.iter().find(|name| regions(spec).all(|known| known != *name)) {
         return Err(format!("region `{unknown}` is not in spec.topology.regions"));
     }
-    let all: Vec<String> = if let [only] = allowed {
-        vec![format!("+region={only}")]
+    // Sites need cluster version 0.2, which has alternatives. Those also exclude a region that the
+    // coordinator does not know yet.
+    let all: Vec<String> = if allowed.len() == 1
+        || spec.multi_cluster.is_some() && !allowed.is_empty()
+    {
+        vec![format!("+region={}", allowed.join("|"))]
     } else if let Some(pool) = spec.pools.iter().find(|it| it.region.is_none() && it.nodes > 0) {
         return Err(format!("pool `{}` has no region, so it cannot be excluded", pool.name));
-    } else if let Some(site) = remote.site_without_region {
-        return Err(format!("a pool of site {site} has no region, so it cannot be excluded"));
     } else {
-        // Constraints have no OR, so the other regions are prohibited, also those that only the
-        // topology of another site has.
-        let unlisted =
-            remote.regions.iter().copied().filter(|it| regions(spec).all(|known| known != *it));
-        let others = regions(spec).chain(unlisted).filter(|region| !allowed.contains(region));
+        let others = regions(spec).filter(|region| !allowed.contains(region));
         others.map(|region| format!("-region={region}")).collect()
     };
     let set = (!all.is_empty()).then_some(ConstraintSet { all, replicas: None });
@@ -159,11 +149,11 @@ fn regions(spec: &CrdbClusterSpec) -> impl Iterator<Item = &String> {
 /// Lease preferences for the regions that have nodes; the database refuses the others.
 fn lease_order<'a>(
     spec: &CrdbClusterSpec,
-    remote: &RemotePools<'_>,
+    remote: &RemoteRegions<'_>,
     regions: impl Iterator<Item = &'a String>,
 ) -> Vec<Vec<String>> {
     let populated = regions.filter(|region| {
-        remote.regions.contains(region)
+        remote.contains(region)
             || spec.pools.iter().any(|pool| pool.nodes > 0 && pool.region.as_ref() == Some(*region))
     });
     populated.map(|region| vec![format!("+region={region}")]).collect()
@@ -288,10 +278,11 @@ mod tests {
     }
 
     #[test]
-    fn the_regions_of_other_sites_are_preferred_or_prohibited() {
+    fn a_site_lists_the_allowed_regions_and_prefers_those_of_other_sites() {
         let spec =
             "{version: v0.1.0, tls: {mode: Disabled}, pools: [{name: a, region: us, nodes: 1}],
             topology: {regions: [{name: us}, {name: eu}, {name: ap}]},
+            multiCluster: {site: us, coordinator: us, sites: []},
             databases: [{name: shop, regions: [ap, eu]}]}";
         let status = "{multiCluster: {sites: [
             {name: eu, phase: Active, nodeIDs: [2], regions: [eu, sa]},
@@ -300,12 +291,8 @@ mod tests {
         let spec = serde_yaml::from_str(spec).unwrap();
         let declared = Declared::with_status(&spec, Some(&serde_yaml::from_str(status).unwrap()));
         let fields = declared.zones.into_values().next().unwrap().unwrap().fields();
-        assert_eq!(fields["constraints"], "[-region=us, -region=sa]");
+        assert_eq!(fields["constraints"], "[+region=ap|eu]");
         assert_eq!(fields["leasePreferences"], "[[+region=ap], [+region=eu]]");
-        let site = "eu".to_owned();
-        let remote = RemotePools { site_without_region: Some(&site), ..RemotePools::default() };
-        let refusal = Declared::across_sites(&spec, &remote).zones.into_values().next().unwrap();
-        assert!(refusal.unwrap_err().starts_with("a pool of site eu has no region"));
     }
 
     #[test]

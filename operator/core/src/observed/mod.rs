@@ -27,7 +27,7 @@ use crdb_api::v1alpha1::{
     CrdbBackup, CrdbClusterSpec, CrdbClusterStatus, CrdbRestore, Membership, PowerState,
     PowerStatus, RemovalStatus,
 };
-use crdb_api::zones::{Declared, RemotePools};
+use crdb_api::zones::Declared;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub use self::balancer::{BalancerView, ProxyPod};
@@ -198,12 +198,7 @@ impl Observed {
     /// Returns the zone configurations of a spec, given the regions of the other sites.
     pub(crate) fn declared_zones(&self, spec: &CrdbClusterSpec) -> Declared {
         let regions = self.peer_sites().flat_map(|(_, record)| &record.body.regions);
-        let mut sites = self.peer_sites().filter(|(_, it)| it.body.has_pool_without_region);
-        let site_without_region = sites.next().map(|(name, _)| name);
-        Declared::across_sites(
-            spec,
-            &RemotePools { regions: regions.collect(), site_without_region },
-        )
+        Declared::across_sites(spec, &regions.collect())
     }
 
     /// Returns the contents of the Secret of the CA.

@@ -185,9 +185,8 @@ fn plan_membership(
     adoption::check(desired, status, observed, plan).map_err(halt(HaltReason::AdoptionRefused))?;
     plan.losses = loss::losses(desired, status, observed);
     let cluster_id = plan.cluster_id.as_deref();
-    let mut roster = roster::roster(desired, status, observed, cluster_id, &plan.losses)
+    let roster = roster::roster(desired, status, observed, cluster_id, &plan.losses)
         .map_err(halt(HaltReason::SpecInvalid))?;
-    sites::regions::withhold_slots(desired, observed, &mut roster.slots, &mut plan.sites);
     release::plan_slots(desired, status, observed, roster.slots, plan);
     plan.decommissioned = roster.decommissioned;
     plan.decommissions = roster.decommissions;

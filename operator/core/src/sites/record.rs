@@ -24,8 +24,6 @@ pub struct RawRecord {
     pub revision: u64,
     /// Whether the site has a tombstone.
     pub removed: bool,
-    /// In the shared record, the regions in which nodes may join. `None` allows all.
-    pub join_regions: Option<BTreeSet<String>>,
     /// The JSON text.
     pub body: String,
 }
@@ -39,8 +37,6 @@ pub struct Stored<T> {
     pub age: Duration,
     /// Whether the site has a tombstone.
     pub removed: bool,
-    /// See [`RawRecord::join_regions`].
-    pub join_regions: Option<BTreeSet<String>>,
     /// The content.
     pub body: T,
 }
@@ -63,21 +59,14 @@ impl<T: Serialize + DeserializeOwned> Stored<T> {
             ));
         }
         let body = serde_json::from_value(content).map_err(invalid)?;
-        let join_regions = raw.join_regions.clone();
-        Ok(Stored { revision: raw.revision, age, removed: raw.removed, join_regions, body })
+        Ok(Stored { revision: raw.revision, age, removed: raw.removed, body })
     }
 
     /// Returns the record that replaces this one.
     pub(crate) fn replaced(&self, site: &str, content: &T) -> RawRecord {
         let body = serde_json::to_string(&Envelope { format: FORMAT, content });
         let body = body.expect("a record consists of strings and numbers");
-        RawRecord {
-            site: site.to_owned(),
-            revision: self.revision,
-            removed: self.removed,
-            join_regions: self.join_regions.clone(),
-            body,
-        }
+        RawRecord { site: site.to_owned(), revision: self.revision, removed: self.removed, body }
     }
 }
 
@@ -128,8 +117,6 @@ pub struct SiteRecord {
     pub cidrs: Vec<String>,
     /// The regions of its pools.
     pub regions: BTreeSet<String>,
-    /// Whether it has nodes that no constraint on regions can exclude.
-    pub has_pool_without_region: bool,
     /// The addresses of its proxies.
     pub proxies: BTreeSet<IpAddr>,
     /// Its CAs and certificate names.

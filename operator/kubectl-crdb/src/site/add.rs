@@ -23,7 +23,7 @@ use crate::cluster::ClusterHandle;
 use crate::contexts::{self, Context, SitesChangeFlags, at_site};
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
-use crate::output::note;
+use crate::output::{note, warn};
 use crate::progress::{self, Progress};
 use crate::site_status::{self, declared, site_of};
 use crate::{client, edit, logs, staleness};
@@ -138,6 +138,9 @@ async fn introduce(
     }
     for new in target.iter().filter(|_| existing.is_none()) {
         manifests.push(Box::pin(create(new, true)).await?);
+    }
+    for target in all.iter().filter(|it| it.is_coordinator()).flat_map(open_zones) {
+        warn(&format!("{target} only prohibits regions, so its rows may move to a new one"));
     }
     if flags.dry_run {
         if target.iter().any(|it| ca_bundle(&it.cluster).is_none()) {
@@ -356,6 +359,13 @@ fn new_regions(cluster: &CrdbCluster, all: &[CrdbCluster]) -> Option<serde_json:
     let new =
         all.iter().fold(old.clone(), |topology, it| entry::with_pools(topology, &it.spec.pools));
     (new != *old).then(|| set("topology", &new))
+}
+
+/// Returns the objects whose constraints exclude some regions, but not a new one.
+fn open_zones(cluster: &CrdbCluster) -> impl Iterator<Item = &String> {
+    let is_open = |text: &String| text.contains("-region=") && !text.contains("+region=");
+    let rows = cluster.status.iter().flat_map(|it| &it.zone_configs);
+    rows.filter(move |it| it.live.get("constraints").is_some_and(is_open)).map(|it| &it.target)
 }
 
 fn ca_progress(cluster: &CrdbCluster) -> Progress {

@@ -8,7 +8,6 @@ use crdb_proto::admin::{
     ProbeRequest, ProbeResponse, SiteRecordsResponse, UpdateSiteRecordRequest,
 };
 use futures::future::join_all;
-use prost::Message;
 use tonic::Status;
 
 use super::errors::invalid;
@@ -36,8 +35,7 @@ pub(super) async fn update(
         site_records::check_site_name(&record.site).map_err(invalid)?;
     }
     let bytes_max = process.limits().site_record_bytes_max;
-    if record.body.len() + record.join_regions.as_ref().map_or(0, Message::encoded_len) > bytes_max
-    {
+    if record.body.len() > bytes_max {
         return Err(invalid(&format!("a site record has at most {bytes_max} bytes")));
     }
     site_records::check_version(process.version.get())?;

@@ -104,8 +104,8 @@ pub(super) async fn admit(
     })
 }
 
-/// Refuses a new node of a removed site or an unknown region, and one that its own address does not
-/// lead to. That one could never get a replica, and may have the address of a node of another site.
+/// Refuses a new node of a removed site, and one that its own address does not lead to. That one
+/// could never get a replica, and may have the address of a node of another site.
 async fn check_site(member: &Member, descriptor: &NodeDescriptor) -> Result<(), Status> {
     let NodeDescriptor { site, address, .. } = descriptor;
     if site.is_empty() {
@@ -127,10 +127,6 @@ async fn check_site(member: &Member, descriptor: &NodeDescriptor) -> Result<(), 
         let text = format!("site {site} was removed from the cluster");
         return Err(status(Code::FailedPrecondition, REMOVED, &text, ""));
     }
-    let shared = records.iter().find(|it| it.site.is_empty());
-    if let Some(allowed) = shared.and_then(|it| it.join_regions.as_ref()) {
-        check_region(view, descriptor, &allowed.names)?;
-    }
     let response = admin_call(address, &member.process.dialer, |mut client| async move {
         client.cluster_status(ClusterStatusRequest {}).await
     });
@@ -140,31 +136,6 @@ async fn check_site(member: &Member, descriptor: &NodeDescriptor) -> Result<(), 
         Err(error) => error.message().to_owned(),
     };
     Err(Status::failed_precondition(format!("it cannot connect back to {address}: {why}")))
-}
-
-/// Refuses the first node of a region that is not `allowed`. Constraints have no OR, so data that
-/// may be in several regions prohibits all others, and would move to one that its list lacks.
-fn check_region(
-    view: &ClusterView,
-    descriptor: &NodeDescriptor,
-    allowed: &[String],
-) -> Result<(), Status> {
-    fn region_of(node: &NodeDescriptor) -> &str {
-        node.locality.iter().find(|tier| tier.key == "region").map_or("", |tier| &tier.value)
-    }
-    let region = region_of(descriptor);
-    let is_there =
-        |it: &NodeDescriptor| region_of(it) == region && view.removed(NodeId(it.node_id)).is_none();
-    if allowed.iter().any(|it| it == region) || view.descriptors().iter().any(is_there) {
-        return Ok(());
-    }
-    Err(Status::failed_precondition(match region {
-        "" => "the coordinator admits no node without a region: give its pool one".to_owned(),
-        _ => format!(
-            "the coordinator has not admitted region {region}: it must have that in spec.topology, \
-             and have applied its zone configurations"
-        ),
-    }))
 }
 
 /// Refuses a caller whose node was decommissioned, or whose node id belongs to another store.

@@ -224,11 +224,16 @@ fn decommission(
 /// Lists the zone configurations that name a region of a site.
 fn pinned_zones(site: &str, observed: &Observed, records: &Records) -> String {
     let regions = records.sites.get(site).into_iter().flat_map(|it| &it.body.regions);
-    let constraints = Vec::from_iter(regions.map(|region| format!("\"+region={region}\"")));
+    let names_one = |text: &String| {
+        let mut values = text.strip_prefix("+region=").into_iter().flat_map(|it| it.split('|'));
+        values.any(|value| regions.clone().any(|it| it == value))
+    };
     let stored = observed.zone_configs.iter().flat_map(|view| &view.stored);
     let naming = stored.filter(|(_, zone)| {
-        let text = serde_json::to_string(&zone.settings).unwrap_or_default();
-        constraints.iter().any(|it| text.contains(it))
+        let settings = &zone.settings;
+        let sets = settings.constraints.iter().chain(&settings.voter_constraints).flatten();
+        let lists = sets.map(|set| &set.all).chain(settings.lease_preferences.iter().flatten());
+        lists.flatten().any(names_one)
     });
     match Vec::from_iter(naming.take(ZONES_MAX).map(|(target, _)| target.to_string())).join(", ") {
         list if list.is_empty() => list,

@@ -13,7 +13,6 @@ mod coordinator;
 mod lease;
 mod probes;
 mod publish;
-pub(super) mod regions;
 pub(super) mod releases;
 mod stop;
 
@@ -185,7 +184,6 @@ pub(super) fn finish(
     plan.sites.is_restore_orphaned = (own.is_restoring && !plan.restore.is_pending)
         || records.sites.values().any(|it| it.removed && it.body.is_restoring);
     let shared = coordinator::claim(desired, spec, observed, records, &mut plan.sites)
-        .or_else(|| regions::admit(desired, observed, records).filter(|_| !plan.sites.is_follower))
         .or_else(|| lease::next_write(desired, observed, records, plan, limits));
     plan.sites.writes.extend(shared.filter(|_| renewal.is_none()));
     plan.sites.findings.extend(publish::disagreements(spec, observed, &own));

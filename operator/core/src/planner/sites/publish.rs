@@ -43,7 +43,6 @@ pub(super) fn own_record(
         is_converted: observed.node_sites().all(|site| *site == wanted),
         is_complete: plan.slots.iter().all(|it| observed.member(&it.slot).is_some()),
         cidrs: spec.entry(&spec.site).map(|it| it.cidrs.clone()).unwrap_or_default(),
-        has_pool_without_region: pools.clone().any(|pool| pool.region.is_none()),
         regions: pools.filter_map(|pool| pool.region.clone()).collect(),
         proxies: observed.balancer.proxies.iter().filter_map(|pod| pod.ip).collect(),
         retired: &(&stored.retired | &former) - &fingerprints(&bundle.certificates),

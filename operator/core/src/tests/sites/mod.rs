@@ -8,7 +8,7 @@ use crdb_api::conditions::{self, PROGRESSING, READY, SITES_IN_SYNC};
 use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, UpgradePhase};
 use serde_json::{Value, json};
 
-use self::world::{BROKEN, NAMES, Site, World, object};
+use self::world::{BROKEN, Site, World, object};
 use crate::Limits;
 use crate::observed::{NodeResponse, RangeCounts, Records, StoredZoneConfig};
 use crate::plan::Step;
@@ -237,35 +237,6 @@ fn a_handover_changes_no_zone_configuration() {
 }
 
 #[test]
-fn a_new_region_gets_nodes_only_after_the_coordinator_has_prohibited_it() {
-    let topology = json!({"regions": NAMES.map(|it| json!({"name": it}))});
-    let pool = |name, region| json!({"name": name, "region": region, "nodes": 1});
-    let follower = json!({"topology": topology, "pools": [pool("a", "eu"), pool("b", "ap")]});
-    let follower = validate(&object("eu", &follower)).unwrap();
-    for (database, stored, admitted) in [
-        ("shop", json!([]), "eu us"),
-        ("shop", json!([{"all": ["-region=sa"]}]), "eu us"),
-        ("shop", json!([{"all": ["-region=ap"]}]), "ap eu us"),
-        ("shop", json!([{"all": ["+region=eu"]}]), " ap eu us"),
-        ("misspelled", json!([{"all": ["-region=us"]}]), "us"),
-    ] {
-        let mut world = World::new(0);
-        let settings = serde_json::from_value(json!({"constraints": stored})).unwrap();
-        let zone = StoredZoneConfig { settings, ours: true };
-        world.zone_configs.stored.insert("DATABASE shop".parse().unwrap(), zone);
-        let databases = json!([{"name": database, "regions": ["us", "eu"]}]);
-        world.sites[0].patch = json!({"topology": topology, "databases": databases});
-        world.run(60);
-        let regions = world.records[""].0.join_regions.clone().unwrap();
-        assert_eq!(Vec::from_iter(regions).join(" "), admitted, "{stored}");
-        let plan = plan(&follower, &world.sites[1].status, &world.observe(1), "", &<_>::default());
-        let waits = plan.sites.findings.iter().any(|(_, it)| it.contains("region ap gets no node"));
-        let expected = if admitted.contains("ap") { (2, false) } else { (1, true) };
-        assert_eq!((plan.slots.len(), waits), expected, "{stored}");
-    }
-}
-
-#[test]
 fn a_silent_site_holds_the_finalization() {
     let upgrade = json!({"finalizeAfterSeconds": 600, "canary": {"soakSeconds": 1}});
     let mut world = World::new(0);
@@ -405,7 +376,7 @@ fn a_rebuilt_site_neither_initializes_nor_restores() {
 fn the_removal_of_the_restoring_site_does_not_open_the_database() {
     let mut world = World::new(0);
     let body = json!({"format": 1, "content": {"isRestoring": true}}).to_string();
-    let record = RawRecord { site: "lost".to_owned(), revision: 1, body, ..RawRecord::default() };
+    let record = RawRecord { site: "lost".to_owned(), revision: 1, removed: false, body };
     world.records.insert(record.site.clone(), (record, 0));
     let mut sites = json!(object("us", &json!({})).spec.multi_cluster.unwrap().sites);
     sites.as_array_mut().unwrap().push(json!({"name": "lost", "state": "Removed"}));
