@@ -265,7 +265,7 @@ impl DecommissionPlanner<'_> {
             && !lost.any(|loss| loss.node_id == member.node_id)
         {
             let text = "it is down and may return; if it never will, set source: Dead in its \
-                        entry of spec.decommission";
+                        entry of spec.decommission, as --node-is-dead does";
             return (State::Blocked, text.to_owned(), None);
         }
         let replaced = decommission.holds_slot

@@ -17,7 +17,7 @@ pub(super) struct JointPlan {
     goal: Goal,
     /// The operation that sets `retryRequest`. If one site needs it, all get it.
     retry: Option<Value>,
-    /// The new and old release of each site's upgrade. A site that runs an old one needs no rollback.
+    /// The new and old release of each site's upgrade. A site on an old one needs no rollback.
     upgrades: Vec<(Release, Release)>,
     /// The new and old release of another site's rollback. A site that has completed an upgrade
     /// without a new cluster version has no record of it.
