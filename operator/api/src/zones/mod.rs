@@ -203,6 +203,20 @@ impl Constraint<'_> {
 }
 
 impl ZoneSettings {
+    /// Whether the settings restrict the nodes of any replica.
+    pub fn has_constraints(&self) -> bool {
+        self.constraints.iter().chain(&self.voter_constraints).any(|sets| !sets.is_empty())
+    }
+
+    /// Whether the settings have constraints that the `live` fields lack.
+    pub fn has_constraints_beyond(&self, live: &BTreeMap<String, String>) -> bool {
+        let mut fields = self.fields().into_iter();
+        fields.any(|(name, text)| {
+            let is_constraint = ["constraints", "voterConstraints"].contains(&name.as_str());
+            is_constraint && text != "[]" && live.get(&name) != Some(&text)
+        })
+    }
+
     /// Returns the fields that are set, as text. Constraint entries are sorted.
     pub fn fields(&self) -> BTreeMap<String, String> {
         let preferences = self.lease_preferences.as_ref().map(|places| {

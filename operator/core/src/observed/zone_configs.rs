@@ -1,9 +1,9 @@
 //! The observed zone configurations of a database, and their conformance.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crdb_api::v1alpha1::{ZoneSettings, ZoneState};
-use crdb_api::zones::ZoneTarget;
+use crdb_api::v1alpha1::{CrdbClusterStatus, ZoneSettings, ZoneState};
+use crdb_api::zones::{Declared, ZoneTarget};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// The zone configurations in the database.
@@ -30,6 +30,25 @@ impl ZoneConfigsView {
             }
             _ => ZoneState::Pending,
         }
+    }
+
+    /// Returns the view in which constraints under a name that was never declared are a user's.
+    /// Their object was renamed, and its rows must not lose them when the old name is used again.
+    pub(crate) fn without_renamed(&self, declared: &Declared, before: &CrdbClusterStatus) -> Self {
+        let (mut view, rows) = (self.clone(), &before.zone_configs);
+        // A restored or adopted cluster has no earlier names. A new site cannot know them.
+        if before.multi_cluster.is_none() && rows.iter().all(|row| row.live.is_empty()) {
+            return view;
+        }
+        let known = rows.iter().filter(|row| row.state != ZoneState::Undeclared);
+        let known = BTreeSet::from_iter(known.map(|row| &row.target));
+        for (target, stored) in &mut view.stored {
+            stored.ours &= !stored.settings.has_constraints()
+                || target.is_built_in()
+                || declared.zones.contains_key(target)
+                || known.contains(&target.to_string());
+        }
+        view
     }
 }
 

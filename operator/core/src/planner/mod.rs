@@ -159,7 +159,7 @@ fn plan_shared_state(
     }
     if !plan.restore.is_pending {
         plan.settings_record = declared_settings::due_record(&desired.spec, observed);
-        plan.zone_configs = zone_configs::plan_zone_configs(desired, observed);
+        plan.zone_configs = zone_configs::plan_zone_configs(desired, status, observed);
     }
 }
 

@@ -7,9 +7,10 @@
 //! 1. A configuration without the marker is changed only if its declaration says `takeOver`.
 //! 2. Nothing is discarded until every declaration is applied, so that a misspelled target cannot
 //!    lift the constraints that keep data in its region.
+//! 3. Constraints are discarded only under a name that the spec has had, so a rename lifts none.
 
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{Liveness, Membership, ZoneSettings, ZoneState};
+use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership, ZoneSettings, ZoneState};
 use crdb_api::zones::{Declared, ZoneTarget};
 
 use crate::Limits;
@@ -44,9 +45,14 @@ pub fn can_read_zone_configs(observed: &Observed, limits: &Limits) -> bool {
 }
 
 /// Plans the changes to zone configurations. There are none if the stored ones are unknown.
-pub(super) fn plan_zone_configs(desired: &Desired, observed: &Observed) -> ZoneConfigPlan {
+pub(super) fn plan_zone_configs(
+    desired: &Desired,
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+) -> ZoneConfigPlan {
     let Some(view) = &observed.zone_configs else { return ZoneConfigPlan::default() };
     let declared = observed.declared_zones(&desired.spec);
+    let view = &view.without_renamed(&declared, status);
     ZoneConfigPlan { writes: writes(&declared, view), discards: discards(&declared, view) }
 }
 
@@ -182,6 +188,27 @@ mod tests {
             DATABASE theirs is Undeclared
         "#]]
         .assert_eq(&outcome("", &stored));
+    }
+
+    #[test]
+    fn constraints_are_discarded_only_under_a_name_that_was_declared() {
+        let settings = serde_yaml::from_str("{constraints: [{all: [+region=eu]}]}").unwrap();
+        let zone = ("DATABASE old".parse().unwrap(), StoredZoneConfig { settings, ours: true });
+        let view = ZoneConfigsView { stored: [zone].into(), ..ZoneConfigsView::default() };
+        let row = |name, state| {
+            format!("zoneConfigs: [{{target: DATABASE {name}, state: {state}, live: {{a: b}}}}]")
+        };
+        for (before, discarded) in [
+            (row("old", "Applied"), 1),
+            (row("shop", "Applied"), 0),
+            (row("old", "Undeclared"), 0),
+            ("{}".to_owned(), 1),
+            ("multiCluster: {}".to_owned(), 0),
+        ] {
+            let (declared, status) = (Declared::default(), serde_yaml::from_str(&before).unwrap());
+            let view = view.without_renamed(&declared, &status);
+            assert_eq!(discards(&declared, &view).len(), discarded, "{before}");
+        }
     }
 
     #[test]

@@ -11,6 +11,9 @@ use crate::outcome::ZoneConfigError;
 
 /// The message of a configuration of the operator that the spec does not declare.
 const DISCARD_PENDING: &str = "it is discarded once every declaration is applied";
+/// The finding for declared constraints that a user's configuration keeps out of effect.
+const OVERRIDDEN: &str = "its declared constraints are not in effect until the configuration that \
+                          SQL has set is discarded";
 /// The message of a pending configuration at a site that is not the coordinator.
 const DELEGATED: &str = "not known to match this spec; only the coordinator's spec takes effect";
 
@@ -38,7 +41,9 @@ impl StatusInputs<'_> {
                 return truncate_by_urgency(rows);
             }
         };
-        truncate_by_urgency(zone_config_rows(&self.declared_zones(), view, &outcome.errors))
+        let declared = self.declared_zones();
+        let view = view.without_renamed(&declared, self.before);
+        truncate_by_urgency(zone_config_rows(&declared, &view, &outcome.errors))
     }
 
     /// Without the site records, the status still has the regions of the other sites.
@@ -74,7 +79,15 @@ pub(crate) fn zone_config_rows(
             (None, None) => (ZoneState::Undeclared, ""),
         };
         let live = found.map(|it| it.settings.fields()).unwrap_or_default();
-        let row = ZoneStatus { live, ..row(&target.to_string(), state, message) };
+        let mut row = ZoneStatus { live, ..row(&target.to_string(), state, message) };
+        let settings = declared.zones.get(target).and_then(|it| it.as_ref().ok());
+        if state == ZoneState::UserManaged
+            && settings.is_some_and(|it| it.has_constraints_beyond(&row.live))
+        {
+            // The report is about the user's configuration, and would hide this.
+            OVERRIDDEN.clone_into(&mut row.unsatisfiable);
+            return row;
+        }
         let Some(conformance) = view.conformance.get(target).cloned() else { return row };
         // The size of a zone changes with every write, and each change would be a status update.
         let is_moving = conformance.bytes_to_go > 0;
@@ -135,6 +148,24 @@ mod tests {
 
     use super::*;
     use crate::observed::{Conformance, StoredZoneConfig};
+
+    #[test]
+    fn declared_constraints_are_unsatisfied_under_another_configuration_of_a_user() {
+        let (target, pinned) = (ZoneTarget::default_range(), "{constraints: [{all: [+a=b]}]}");
+        let settings = |text| serde_yaml::from_str::<ZoneSettings>(text).unwrap();
+        for (wanted, stored, is_overridden) in [
+            (pinned, "{gcTTLSeconds: 1}", true),
+            (pinned, pinned, false),
+            ("{numReplicas: 5}", pinned, false),
+        ] {
+            let zones = [(target.clone(), Ok(settings(wanted)))].into();
+            let stored = StoredZoneConfig { settings: settings(stored), ours: false };
+            let view =
+                ZoneConfigsView { stored: [(target.clone(), stored)].into(), ..<_>::default() };
+            let rows = zone_config_rows(&Declared { zones, ..<_>::default() }, &view, &[].into());
+            assert_eq!(rows[0].unsatisfiable == OVERRIDDEN, is_overridden, "{wanted}");
+        }
+    }
 
     #[test]
     fn sizes_are_reported_only_while_data_moves() {
