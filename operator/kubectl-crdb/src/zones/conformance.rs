@@ -1,10 +1,12 @@
 //! `kubectl crdb zones conformance`: reports whether data satisfies its placement constraints,
 //! whether a copy was ever outside them, and how that was checked.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use crdb_api::CrdbCluster;
-use crdb_api::v1alpha1::PlacementState;
+use crdb_api::v1alpha1::{PlacementState, ZoneState};
+use crdb_api::zones::Declared;
 use crdb_proto::admin::{
     ConformanceRequest, ConformanceResponse, Residency, ResidencyEvent, ResidencyVerdict,
     ZoneConformance,
@@ -12,7 +14,8 @@ use crdb_proto::admin::{
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::selection::Selection;
+use super::live;
+use super::selection::{Selection, target};
 use crate::cluster::ClusterHandle;
 use crate::failure::Failure;
 use crate::output::{self, Output, print};
@@ -32,24 +35,50 @@ pub(super) async fn run(
         return Err(Failure::new(format!("{target} has no zone configuration of its own"))
             .hint("omit --target to see the zone that it inherits from"));
     }
-    let doubts = PlacementDoubts::of(&handle.cluster);
+    let ineffective = ineffective_targets(&handle.cluster, &report, selection);
+    let doubts = PlacementDoubts { ineffective, ..PlacementDoubts::of(&handle.cluster) };
     print(&match selection.listing.output {
         Output::Json => output::json(&document(&report, &doubts))?,
         Output::Yaml => output::yaml(&document(&report, &doubts))?,
         Output::Name => report.zones.iter().map(|zone| format!("{}\n", zone.name)).collect(),
         Output::Table | Output::Wide => text(&report, &doubts),
     })?;
-    let all_conform = report.zones.iter().all(|zone| conforms(zone, &doubts));
+    let all_conform =
+        doubts.ineffective.is_empty() && report.zones.iter().all(|zone| conforms(zone, &doubts));
     Ok(if all_conform { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// The operator's findings about machines. The database's verdicts rest on declared localities.
+/// Returns the objects whose declared constraints the database lacks, and so has not checked.
+fn ineffective_targets(
+    cluster: &CrdbCluster,
+    report: &ConformanceResponse,
+    selection: &Selection,
+) -> Vec<String> {
+    // The status is outdated while the operator is down, so the report counts too.
+    let reported = report.zones.iter().filter(|zone| zone.target.is_some());
+    let reported = BTreeSet::from_iter(reported.filter_map(|zone| target(&zone.name).ok()));
+    let declared = Declared::with_status(&cluster.spec, cluster.status.as_ref()).zones;
+    let ineffective = declared.iter().filter(|(target, settings)| {
+        let row = live::rows(cluster).find(|row| row.target == target.to_string());
+        let Ok(settings) = settings else { return true };
+        settings.has_constraints()
+            && row.is_none_or(|it| it.state != ZoneState::TargetMissing)
+            && (!reported.contains(target)
+                || row.is_some_and(|it| settings.has_constraints_beyond(&it.live)))
+    });
+    ineffective.map(|(it, _)| it.to_string()).filter(|it| selection.includes(it)).collect()
+}
+
+/// The findings that the database cannot make: its verdicts rest on declared localities, and on the
+/// configurations that it has.
 #[derive(Default)]
 struct PlacementDoubts {
     /// Descriptions of the nodes whose machine is outside their declared zone.
     misplaced: Vec<String>,
     /// The reasons why other machines could not be checked.
     unverified: Vec<String>,
+    /// The objects whose declared constraints are not in effect.
+    ineffective: Vec<String>,
 }
 
 impl PlacementDoubts {
@@ -106,6 +135,7 @@ fn text(report: &ConformanceResponse, doubts: &PlacementDoubts) -> String {
     }
     text.extend(doubts.misplaced.iter().map(|it| format!("Misplaced: {it}\n")));
     text.extend(doubts.unverified.iter().map(|it| format!("Zone not verified: {it}\n")));
+    text.extend(doubts.ineffective.iter().map(|it| format!("Declared, but not in effect: {it}\n")));
     let checked = time(report.checked_at_nanos).unwrap_or_default();
     format!("{text}Checked at {checked}. {}\n", report.method)
 }
@@ -162,6 +192,7 @@ fn document(report: &ConformanceResponse, doubts: &PlacementDoubts) -> Value {
         "zones": zones,
         "misplacedNodes": doubts.misplaced,
         "unverifiedMachines": doubts.unverified,
+        "ineffectiveDeclarations": doubts.ineffective,
     })
 }
 
@@ -237,6 +268,31 @@ mod tests {
             Checked at 1970-01-01T00:01:30Z. Each store was asked.
         "#]]
         .assert_eq(&text(&report, &PlacementDoubts::default()));
+    }
+
+    #[test]
+    fn a_declaration_is_in_effect_only_if_both_the_status_and_the_database_have_it() {
+        let mut cluster = from_yaml(HEALTHY);
+        cluster.spec.topology = serde_yaml::from_str("regions: [{name: eu}]").unwrap();
+        let databases = "[{name: shop, partitions: [{table: t, name: p, regions: [eu]}]}]";
+        cluster.spec.databases = serde_yaml::from_str(databases).unwrap();
+        let name = "PARTITION p OF INDEX shop.public.t@t_pkey".to_owned();
+        let zone = ZoneConformance { name, target: Some(ZoneTarget::default()), ..<_>::default() };
+        for (state, live, is_reported, ineffective) in [
+            ("Applied", "constraints: '[+region=eu]'", true, 0),
+            ("Applied", "constraints: '[+region=eu]'", false, 1),
+            ("UserManaged", "gcTTLSeconds: '1'", true, 1),
+            ("TargetMissing", "", false, 0),
+        ] {
+            let target = "PARTITION p OF TABLE shop.public.t";
+            let status =
+                format!("zoneConfigs: [{{target: {target}, state: {state}, live: {{{live}}}}}]");
+            cluster.status = serde_yaml::from_str(&status).unwrap();
+            let zones = Vec::from_iter(is_reported.then(|| zone.clone()));
+            let report = ConformanceResponse { zones, ..ConformanceResponse::default() };
+            let found = ineffective_targets(&cluster, &report, &Selection::default());
+            assert_eq!(found.len(), ineffective, "{state}");
+        }
     }
 
     #[test]
