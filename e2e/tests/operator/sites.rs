@@ -156,8 +156,9 @@ async fn a_ca_rotates_across_sites_and_a_lost_site_goes_only_on_request() -> Res
     ap.kill_operator();
     eu.change("prod", json!({"spec": {"tls": {"caRotationRequest": "1"}}})).await?;
     let rotation = |it: &CrdbClusterStatus| Some(it.tls.clone()?.rotation?.message);
-    let waits = "waiting for the sites ap to load the new CA";
-    eu.wait("prod", waits, |it| rotation(it).is_some_and(|text| text.starts_with(waits))).await?;
+    let waits = "waiting for the sites ap to load the new CA; neither they nor this one may be \
+                 paused or invalid";
+    eu.wait("prod", waits, |it| rotation(it).is_some_and(|text| text == waits)).await?;
     database.mounts.state().distrust.clear();
     ap.run(&[])?;
     eu.wait("prod", "rotated", |it| rotation(it).is_none()).await?;
