@@ -1,15 +1,15 @@
-//! Admin calls for zone configurations, and conversions between their protobuf and CRD types.
+//! Admin calls for zone configurations.
 
 use std::collections::BTreeMap;
 
 use crdb_api::keys;
-use crdb_api::v1alpha1::{ConstraintSet, ZoneSettings, ZoneState};
-use crdb_api::zones::{Constraint, TableName, ZoneTarget};
+use crdb_api::v1alpha1::{ZoneSettings, ZoneState};
+use crdb_api::zones::ZoneTarget;
 use crdb_operator_core::observed::{Conformance, StoredZoneConfig, ZoneConfigsView};
 use crdb_operator_core::outcome::ZoneConfigError;
+use crdb_proto::admin;
 use crdb_proto::admin::admin_client::AdminClient;
-use crdb_proto::admin::zone_target::Target as Object;
-use crdb_proto::{admin, kv};
+use crdb_zone_proto::{decode_settings, decode_target, encode_settings, encode_target};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -134,93 +134,6 @@ fn decode_conformance(report: admin::ZoneConformance) -> Conformance {
     }
 }
 
-fn encode_target(target: ZoneTarget) -> admin::ZoneTarget {
-    let object = match target {
-        ZoneTarget::Range(name) => Object::Range(name),
-        ZoneTarget::Database(name) => Object::Database(name),
-        ZoneTarget::Table(TableName { database, table }) => {
-            Object::Table(admin::ZoneTable { database, name: table })
-        }
-        ZoneTarget::Index(TableName { database, table }, name) => {
-            Object::Index(admin::ZoneIndex { database, table, name })
-        }
-        ZoneTarget::Partition(TableName { database, table }, name) => {
-            Object::Partition(admin::ZonePartition { database, table, name })
-        }
-    };
-    admin::ZoneTarget { target: Some(object) }
-}
-
-/// Returns `None` for a kind of target that only a newer database has.
-fn decode_target(target: admin::ZoneTarget) -> Option<ZoneTarget> {
-    let table = |database, table| TableName { database, table };
-    Some(match target.target? {
-        Object::Range(name) => ZoneTarget::Range(name),
-        Object::Database(name) => ZoneTarget::Database(name),
-        Object::Table(it) => ZoneTarget::Table(table(it.database, it.name)),
-        Object::Index(it) => ZoneTarget::Index(table(it.database, it.table), it.name),
-        Object::Partition(it) => ZoneTarget::Partition(table(it.database, it.table), it.name),
-    })
-}
-
-fn encode_settings(settings: &ZoneSettings) -> Result<kv::ZoneConfig, String> {
-    let preferences: Option<Vec<ConstraintSet>> =
-        settings.lease_preferences.clone().map(|places| {
-            places.into_iter().map(|all| ConstraintSet { all, replicas: None }).collect()
-        });
-    let sets = |sets: &Option<Vec<ConstraintSet>>| sets.as_deref().map(encode_sets).transpose();
-    Ok(kv::ZoneConfig {
-        range_min_bytes: settings.range_min_bytes,
-        range_max_bytes: settings.range_max_bytes,
-        gc_ttl_seconds: settings.gc_ttl_seconds,
-        num_replicas: settings.num_replicas,
-        num_voters: settings.num_voters,
-        constraints: sets(&settings.constraints)?,
-        voter_constraints: sets(&settings.voter_constraints)?,
-        lease_preferences: sets(&preferences)?,
-        ..kv::ZoneConfig::default()
-    })
-}
-
-fn encode_sets(sets: &[ConstraintSet]) -> Result<kv::ConstraintSets, String> {
-    let mut encoded = kv::ConstraintSets::default();
-    for set in sets {
-        let mut constraints = Vec::new();
-        for text in &set.all {
-            let Constraint { prohibited, key, value } = Constraint::parse(text)?;
-            constraints.push(kv::Constraint { prohibited, key: key.into(), value: value.into() });
-        }
-        encoded.sets.push(kv::ConstraintSet { replicas: set.replicas, constraints });
-    }
-    Ok(encoded)
-}
-
-fn decode_settings(config: kv::ZoneConfig) -> ZoneSettings {
-    let preferences = config.lease_preferences.map(decode_sets);
-    ZoneSettings {
-        num_replicas: config.num_replicas,
-        num_voters: config.num_voters,
-        constraints: config.constraints.map(decode_sets),
-        voter_constraints: config.voter_constraints.map(decode_sets),
-        lease_preferences: preferences.map(|sets| sets.into_iter().map(|set| set.all).collect()),
-        gc_ttl_seconds: config.gc_ttl_seconds,
-        range_min_bytes: config.range_min_bytes,
-        range_max_bytes: config.range_max_bytes,
-        take_over: false,
-    }
-}
-
-fn decode_sets(sets: kv::ConstraintSets) -> Vec<ConstraintSet> {
-    let text = |it: &kv::Constraint| {
-        format!("{}{}={}", if it.prohibited { '-' } else { '+' }, it.key, it.value)
-    };
-    let sets = sets.sets.into_iter().map(|set| ConstraintSet {
-        all: set.constraints.iter().map(text).collect(),
-        replicas: set.replicas,
-    });
-    sets.collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -236,21 +149,5 @@ mod tests {
             };
         let reports = vec![report(false, "why", 1), report(false, "", 2), report(true, "why", 4)];
         assert_eq!(decode_reports(BTreeMap::new(), reports).dropped_under_replicated, 1);
-    }
-
-    /// A field that did not round-trip would look like drift in every reconcile.
-    #[test]
-    fn settings_and_targets_round_trip() {
-        let text = "{numReplicas: 5, numVoters: 3, gcTTLSeconds: 9, rangeMinBytes: 1,
-                     rangeMaxBytes: 2, constraints: [{all: [-region=us, +disk=ssd]}],
-                     voterConstraints: [{all: [+zone=a], replicas: 2}],
-                     leasePreferences: [[+zone=a], [+zone=b]]}";
-        let settings: ZoneSettings = serde_yaml::from_str(text).unwrap();
-        assert_eq!(decode_settings(encode_settings(&settings).unwrap()), settings);
-        let texts =
-            ["RANGE a", "DATABASE a", "TABLE a.b", "INDEX a.b@c", "PARTITION c OF TABLE a.b"];
-        for target in texts.map(|text| text.parse::<ZoneTarget>().unwrap()) {
-            assert_eq!(decode_target(encode_target(target.clone())), Some(target));
-        }
     }
 }

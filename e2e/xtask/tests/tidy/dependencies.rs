@@ -49,6 +49,7 @@ const BESIDE: &[(&str, &[&str])] = &[
         ],
     ),
     ("crdb-api", &[]),
+    ("crdb-zone-proto", &["crdb-api", "crdb-proto"]),
     (
         "crdb-operator-core",
         &["crdb-api", "crdb-auth", "crdb-balancer", "crdb-settings", "crdb-tls"],
@@ -63,9 +64,10 @@ const BESIDE: &[(&str, &[&str])] = &[
             "crdb-proto",
             "crdb-settings",
             "crdb-tls",
+            "crdb-zone-proto",
         ],
     ),
-    ("kubectl-crdb", &["crdb-api", "crdb-proto", "crdb-shell", "crdb-tls"]),
+    ("kubectl-crdb", &["crdb-api", "crdb-proto", "crdb-shell", "crdb-tls", "crdb-zone-proto"]),
     (
         "crdb-fuzz",
         &["crdb-auth", "crdb-pgwire", "crdb-proto", "crdb-server", "crdb-sqlfront", "crdb-value"],
