@@ -58,13 +58,22 @@ struct Files {
 
 impl Files {
     fn read(dir: &CertsDir) -> Result<Self, Error> {
-        Ok(Self { ca: dir.read_ca()?, node: dir.read_node()? })
+        read_across_update(|| Ok(Self { ca: dir.read_ca()?, node: dir.read_node()? }))
     }
 
     fn check(self, dir: &CertsDir, host: &str) -> Result<Loaded, Error> {
         let server = Server::new(&self.ca, &self.node).map_err(|it| it.in_file(dir.path()))?;
         server.check(host, system_time()).map_err(|it| it.in_file(&dir.node_paths().0))?;
         Ok(Loaded { files: self, server: Arc::new(server), unlisted_issuer: None })
+    }
+}
+
+/// Reads files twice, and again if they differ: an update of a Secret volume between two of them
+/// pairs a certificate with another's key.
+fn read_across_update<T: Eq>(mut read: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
+    match (read(), read()) {
+        (Ok(first), Ok(second)) if first == second => Ok(second),
+        _ => read(),
     }
 }
 
@@ -207,5 +216,15 @@ mod tests {
         assert_eq!(trust(own_ca), (1, 1));
         own.rotate(true);
         assert_eq!(credentials.generation(), 2);
+    }
+
+    #[test]
+    fn an_update_between_two_files_does_not_mix_their_versions() {
+        for update_at in 0..8 {
+            let mut versions = (0..).map(|read| read >= update_at);
+            let (certificate, key) =
+                read_across_update(|| Ok((versions.next(), versions.next()))).unwrap();
+            assert_eq!(certificate, key, "{update_at}");
+        }
     }
 }
