@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crdb_keys::{Key, Span, layout};
 
+use super::elements::IndexState;
 use super::{CatalogData, Retained, RowPartitions, TableDesc, ZoneObject, entry_prefix};
 
 /// The innermost zone object that a span of keys belongs to.
@@ -50,8 +51,14 @@ impl TableDesc {
             .collect()
     }
 
+    /// The spans of the indexes that have no entry yet, each with its partition.
+    pub(crate) fn planned_index_zones(self: &Arc<Self>) -> Vec<(Span, ZoneObject)> {
+        let planned = self.elements.indexes.iter().filter(|it| it.state() == IndexState::Planned);
+        planned.flat_map(|index| self.index_zones(index.id)).collect()
+    }
+
     /// The spans of a secondary index that lie in a partition, each with that partition.
-    pub(crate) fn index_zones(self: &Arc<Self>, index: u64) -> Vec<(Span, ZoneObject)> {
+    fn index_zones(self: &Arc<Self>, index: u64) -> Vec<(Span, ZoneObject)> {
         let used = RowPartitions::of(self).ordinals;
         let partitions =
             (1..).zip(ZoneObject::partitions(self)).filter(|(at, _)| used.contains(at));

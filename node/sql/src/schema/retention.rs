@@ -28,7 +28,6 @@ use futures::future::join_all;
 
 use super::change::{Change, Decision};
 use crate::activity::CancelFlag;
-use crate::catalog::elements::IndexState;
 use crate::catalog::{CatalogData, Retained, Snapshot, TableDesc, ZoneObject};
 use crate::jobs::ClaimedJob;
 use crate::node::SqlNode;
@@ -289,11 +288,7 @@ impl PlacementWait {
             .map(|target| target.table.partition_zones())
             .unwrap_or_default();
         left.retain(|(_, partition)| partition.nearest_configured(catalog).partition().is_some());
-        if let Some(table) = catalog.table_by_id(table) {
-            let planned =
-                table.elements.indexes.iter().filter(|index| index.state() == IndexState::Planned);
-            left.extend(planned.flat_map(|index| table.index_zones(index.id)));
-        }
+        left.extend(catalog.table_by_id(table).into_iter().flat_map(|it| it.planned_index_zones()));
         Self { table, configs: catalog.span_configs(), left, progressed: node.clock.wall_nanos() }
     }
 

@@ -1,6 +1,6 @@
 //! The catalog's input to the residency history: each zone's authors, its owner and its key spans.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_keys::{Key, Span, layout};
 use crdb_value::{Result, SqlError, SqlState};
@@ -140,13 +140,19 @@ impl CatalogData {
     fn spans_by_zone(&self) -> BTreeMap<u64, Vec<Span>> {
         let default = NamedZone::Default.id();
         let mut spans: BTreeMap<u64, Vec<Span>> = BTreeMap::new();
+        // The ranges of a planned index are empty until they have reached their nodes.
+        let planned = self.databases().flat_map(|database| self.tables(database.id));
+        let planned: BTreeSet<Span> =
+            planned.flat_map(|table| table.planned_index_zones()).map(|(span, _)| span).collect();
         let mut at: Key = layout::tables_span().start;
         for (span, path) in self.zone_spans() {
             if at < span.start {
                 spans.entry(default).or_default().push(Span::new(at.clone(), span.start.clone()));
             }
             at = at.max(span.end.clone());
-            spans.entry(path.id()).or_default().push(span);
+            if !planned.contains(&span) {
+                spans.entry(path.id()).or_default().push(span);
+            }
         }
         spans.entry(default).or_default().push(Span::new(at, layout::KEY_MAX));
         spans
