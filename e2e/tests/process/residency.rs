@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::zone_target::Target;
 use crdb_proto::admin::{
@@ -202,4 +202,50 @@ async fn an_owner_keeps_its_zones_through_drift_and_leaves_the_others_alone() ->
     ensure!(admin.delete_zone_config(delete("robot")).await?.into_inner().removed);
     let summary = "SELECT summary FROM crdb_internal.zone_residency WHERE target LIKE '%defaultdb'";
     wait_for_rows(&client, summary, "the zone configuration was removed").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_report_names_the_zones_that_a_table_loosens() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let ([eu, _east, _west], client) = three_regions(dir.path()).await?;
+    let mut admin = AdminClient::connect(format!("http://{}", eu.address())).await?;
+    let confine = "ALTER DATABASE defaultdb CONFIGURE ZONE USING constraints = '[-region=west]'";
+    rows(&client, confine).await?;
+    for (constraints, expected) in [("[+region=eu]", &[][..]), ("[]", &["DATABASE defaultdb"])] {
+        configure(&client, &format!("constraints = '{constraints}'")).await?;
+        let zones = admin.conformance(ConformanceRequest::default()).await?.into_inner().zones;
+        let table = zones.iter().find(|it| it.name == "TABLE defaultdb.public.t");
+        let ids = &table.context("the table has no report")?.loosened_zone_ids;
+        let loosened = zones.iter().filter(|it| ids.contains(&it.zone_id));
+        ensure!(Vec::from_iter(loosened.map(|it| it.name.as_str())) == expected, "{ids:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_empty_ranges_of_a_planned_index_are_no_copies_outside() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let ([eu, _east, mut west], client) = three_regions(dir.path()).await?;
+    for sql in [
+        "CREATE TABLE p (k INT PRIMARY KEY, v INT) PARTITION BY LIST (k) (PARTITION w VALUES IN (1))",
+        "ALTER PARTITION w OF TABLE p CONFIGURE ZONE USING constraints = '[+region=west]'",
+    ] {
+        rows(&client, sql).await?;
+    }
+    let verdict = "SELECT verdict FROM crdb_internal.zone_residency WHERE target LIKE 'PARTITION%'";
+    wait_for_rows(&client, verdict, "inside").await?;
+    // Without its only allowed node, the index stays planned.
+    west.kill();
+    let check = async {
+        let waiting = "SELECT count(*) FROM [SHOW JOBS] WHERE running_status LIKE '%their zones'";
+        wait_for_rows(&client, waiting, "1").await?;
+        let verdict = rows(&client, verdict).await?;
+        ensure!(verdict == ["unknown"], "{verdict:?}");
+        Ok(())
+    };
+    let creator = eu.connect().await?;
+    tokio::select! {
+        checked = check => checked,
+        created = rows(&creator, "CREATE INDEX ON p (v)") => bail!("it did not wait: {created:?}"),
+    }
 }

@@ -77,6 +77,23 @@ impl Zone {
         found
     }
 
+    /// Returns the ids of the enclosing zones whose constraints this one loosens: it allows a store
+    /// that they, and all zones between, exclude. `find` returns the zone that has an id.
+    pub fn loosened_zones<'a>(
+        &self,
+        stores: &[StoreInfo],
+        find: impl Fn(u64) -> Option<&'a Zone>,
+    ) -> Vec<u64> {
+        let mut added: Vec<_> =
+            stores.iter().filter(|it| !it.decommissioning && self.config.allows(it)).collect();
+        let parents = self.parents.iter().filter_map(|id| find(*id));
+        let loosened = parents.take_while(|parent| {
+            added.retain(|store| !parent.config.allows(store));
+            !added.is_empty()
+        });
+        loosened.map(|parent| parent.id).collect()
+    }
+
     /// Names the preferred nodes that shed their leases. The text is empty if there are none.
     fn explain_lease_preference(&self, stores: &[StoreInfo]) -> String {
         let is_preferred =
@@ -203,5 +220,30 @@ mod tests {
             violations.into_iter().find(|it| it.kind == "lease_preference").unwrap().explanation
         };
         assert_eq!([1, 3].map(explanation), ["leases avoid n1 while it is slow", ""]);
+    }
+
+    #[test]
+    fn only_the_zone_that_allows_an_excluded_store_loosens_its_parents() {
+        let stores = [(1, "us"), (2, "eu"), (3, "ap")].map(|(id, region)| StoreInfo {
+            locality: vec![("region".into(), region.into())],
+            ..StoreInfo::empty(NodeId(id))
+        });
+        let zone = |id, constraints: &str| {
+            let mut zone = Zone { id, parents: (0..id).rev().collect(), ..Zone::default() };
+            zone.config.constraints = crate::constraint::parse(constraints).unwrap();
+            zone
+        };
+        for (table, partition, loosened) in [
+            ("[+region=us]", "[+region=us]", vec![]),
+            ("[+region=us]", "[+region=eu]", vec![2]),
+            ("[+region=us]", "[+region=ap]", vec![2, 1]),
+            ("[+region=us]", "[]", vec![2, 1]),
+            ("[+region=us]", "{+region=us: 1}", vec![2, 1]),
+            ("[+region=ap]", "[+region=ap]", vec![]),
+        ] {
+            let parents = [zone(0, "[]"), zone(1, "[+region=us|eu]"), zone(2, table)];
+            let find = |id| parents.iter().find(|it| it.id == id);
+            assert_eq!(zone(3, partition).loosened_zones(&stores, find), loosened, "{partition}");
+        }
     }
 }

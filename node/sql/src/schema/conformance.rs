@@ -133,6 +133,9 @@ impl SqlNode {
                 name: ledger.name.clone(),
                 applied_at_nanos: ledger.applied_at,
                 residency: Some(ledger.residency()),
+                loosened_zone_ids: zone
+                    .map(|(_, it)| it.loosened_zones(&seen.stores, |id| Some(&zones.get(&id)?.1)))
+                    .unwrap_or_default(),
                 ..zone
                     .map(|(_, it)| it.report(&seen, &configs, check.range_ids_max))
                     .unwrap_or_default()
