@@ -21,12 +21,12 @@ pub enum ZoneTarget {
     Partition(TableName, String),
 }
 
-/// A table in the schema `public` of a database.
+/// A table of a database.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TableName {
     /// Exact name of the database.
     pub database: String,
-    /// Exact name of the table.
+    /// Exact name of the table, or `schema.table` outside the schema `public`.
     pub table: String,
 }
 
@@ -121,8 +121,9 @@ impl Reader<'_> {
 
     fn table(&mut self) -> Option<TableName> {
         let (database, mut table) = (self.identifier()?, self.identifier_after('.')?);
-        if table == "public" && self.0.starts_with('.') {
-            table = self.identifier_after('.')?;
+        if self.0.starts_with('.') {
+            let (schema, name) = (table, self.identifier_after('.')?);
+            table = if schema == "public" { name } else { format!("{schema}.{name}") };
         }
         Some(TableName { database, table })
     }
@@ -163,6 +164,7 @@ mod tests {
             (" range Default ", "RANGE default"),
             (r#"DATABASE "My ""Shop""""#, r#"DATABASE "My ""Shop""""#),
             ("table shop.users", "TABLE shop.public.users"),
+            ("table shop.sales.orders", r#"TABLE shop.public."sales.orders""#),
             ("table shop.public", "TABLE shop.public.public"),
             ("INDEX shop.public.users@pk", "INDEX shop.public.users@pk"),
             ("partition EU of index shop.users@pk", "PARTITION eu OF TABLE shop.public.users"),
@@ -175,7 +177,7 @@ mod tests {
 
     #[test]
     fn other_texts_are_refused() {
-        let texts = ["", "shop", "TABLE users", "TABLE a.b.c", "RANGE a b", "DATABASE \"a"];
+        let texts = ["", "shop", "TABLE users", "TABLE a.b.c.d", "RANGE a b", "DATABASE \"a"];
         for text in texts.into_iter().chain(["INDEX a.b", "PARTITION p OF DATABASE a"]) {
             assert!(text.parse::<ZoneTarget>().is_err(), "{text}");
         }

@@ -91,6 +91,7 @@ mod tests {
         .assert_eq(&show(&cluster(), &selection).unwrap());
         assert!(selection.includes("TABLE shop.public.users (dropped)"));
         assert!(selection.includes("PARTITION eu OF INDEX shop.public.t@t_pkey (old rows)"));
+        assert!(selection.includes("TABLE shop.sales.orders"));
         assert!(!selection.includes("DATABASE other (dropped)"));
     }
 
