@@ -1,5 +1,7 @@
 //! Conversions of zone configurations between the types of the CRD and those of the admin API.
 
+use std::collections::BTreeMap;
+
 use crdb_api::v1alpha1::{ConstraintSet, ZoneSettings};
 use crdb_api::zones::{Constraint, TableName, ZoneTarget};
 use crdb_proto::admin::zone_target::Target as Object;
@@ -33,6 +35,19 @@ pub fn decode_target(target: admin::ZoneTarget) -> Option<ZoneTarget> {
         Object::Index(it) => ZoneTarget::Index(table(it.database, it.table), it.name),
         Object::Partition(it) => ZoneTarget::Partition(table(it.database, it.table), it.name),
     })
+}
+
+/// Returns each zone that allows a node which enclosing zones exclude, with those zones.
+pub fn decode_loosened(
+    reports: &[admin::ZoneConformance],
+) -> BTreeMap<ZoneTarget, Vec<ZoneTarget>> {
+    let by_id = BTreeMap::from_iter(reports.iter().map(|it| (it.zone_id, &it.target)));
+    let target = |id| decode_target((*by_id.get(id)?).clone()?);
+    let loosening = reports.iter().filter(|it| !it.loosened_zone_ids.is_empty());
+    let pairs = loosening.filter_map(|it| {
+        Some((target(&it.zone_id)?, it.loosened_zone_ids.iter().filter_map(target).collect()))
+    });
+    pairs.collect()
 }
 
 /// Converts settings for a request.

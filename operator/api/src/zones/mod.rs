@@ -65,27 +65,44 @@ impl Declared {
                 }
             }
         }
-        for database in &spec.databases {
-            let name = &database.name;
-            if !database.regions.is_empty() {
-                declared.add(
-                    ZoneTarget::Database(name.clone()),
-                    confined(spec, remote, &database.regions),
-                );
-            }
-            for partition in &database.partitions {
-                let table = TableName { database: name.clone(), table: partition.table.clone() };
-                let target = ZoneTarget::Partition(table, partition.name.clone());
-                declared.add(target, confined(spec, remote, &partition.regions));
-            }
+        for (target, regions) in region_lists(spec) {
+            declared.add(target, confined(spec, remote, regions));
         }
         declared
+    }
+
+    /// Returns the object whose `regions` the rows of `zone` may leave, although the spec makes no
+    /// exception for them. `loosened` has the zones that exclude a node which `zone` allows.
+    pub fn overridden_regions<'a>(
+        &self,
+        spec: &CrdbClusterSpec,
+        zone: &ZoneTarget,
+        loosened: &'a [ZoneTarget],
+    ) -> Option<&'a ZoneTarget> {
+        let own = self.zones.get(zone).and_then(|it| it.as_ref().ok());
+        if own.is_some_and(|it| it.constraints.is_some()) {
+            return None;
+        }
+        loosened.iter().find(|it| region_lists(spec).any(|(target, _)| target == **it))
     }
 
     fn add(&mut self, target: ZoneTarget, settings: Result<ZoneSettings, String>) {
         let twice = |known: &mut _| *known = Err("the spec declares it twice".to_owned());
         self.zones.entry(target).and_modify(twice).or_insert(settings.and_then(well_formed));
     }
+}
+
+/// Returns the objects that `spec.databases` confines, each with its `regions`.
+fn region_lists(spec: &CrdbClusterSpec) -> impl Iterator<Item = (ZoneTarget, &Vec<String>)> {
+    spec.databases.iter().flat_map(|database| {
+        let name = &database.name;
+        let whole = (!database.regions.is_empty())
+            .then(|| (ZoneTarget::Database(name.clone()), &database.regions));
+        whole.into_iter().chain(database.partitions.iter().map(|partition| {
+            let table = TableName { database: name.clone(), table: partition.table.clone() };
+            (ZoneTarget::Partition(table, partition.name.clone()), &partition.regions)
+        }))
+    })
 }
 
 fn default_settings(

@@ -7,10 +7,11 @@ use crdb_api::conditions::{
     self, AVAILABLE, CERTIFICATES_VALID, CONSTRAINTS_SATISFIED, DATABASES_READY, DECOMMISSIONING,
     DEGRADED, LOAD_BALANCER_READY, PROGRESSING, READY, SETTINGS_APPLIED, STALLED, STORAGE_READY,
 };
-use crdb_api::v1alpha1::{CrdbClusterStatus, UpgradePhase, ZoneState, ZoneStatus};
+use crdb_api::v1alpha1::{CrdbClusterStatus, UpgradePhase};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::inputs::{ConditionUpdate, StatusInputs, count};
+use super::zone_configs::is_unmet;
 use crate::kstatus::{self, Class, Summary};
 use crate::observed::{ImageCheck, Lookup};
 use crate::reason::Reason;
@@ -172,10 +173,4 @@ impl StatusInputs<'_> {
 fn is_rotation_waiting(status: &CrdbClusterStatus) -> bool {
     let rotation = status.tls.as_ref().and_then(|tls| tls.rotation.as_ref());
     rotation.is_some_and(|it| it.message.starts_with("waiting"))
-}
-
-/// Whether a zone configuration of the spec, as opposed to one of SQL, cannot take effect.
-fn is_unmet(row: &ZoneStatus) -> bool {
-    row.state == ZoneState::Rejected
-        || (row.state == ZoneState::Applied && !row.unsatisfiable.is_empty())
 }

@@ -43,7 +43,19 @@ impl StatusInputs<'_> {
         };
         let declared = self.declared_zones();
         let view = view.without_renamed(&declared, self.before);
-        truncate_by_urgency(zone_config_rows(&declared, &view, &outcome.errors))
+        let mut rows = zone_config_rows(&declared, &view, &outcome.errors);
+        for (zone, loosened) in &view.loosened {
+            let name = zone.to_string();
+            if let Some(confined) = declared.overridden_regions(&self.desired.spec, zone, loosened)
+                && let Some(row) = rows.iter_mut().find(|it| it.target == name)
+            {
+                row.unsatisfiable = format!(
+                    "it allows nodes outside the regions of {confined}; discard its constraints, \
+                     or declare them in the spec"
+                );
+            }
+        }
+        truncate_by_urgency(rows)
     }
 
     /// Without the site records, the status still has the regions of the other sites.
@@ -128,6 +140,13 @@ fn unread_rows(declared: &Declared, known: &[ZoneStatus]) -> Vec<ZoneStatus> {
     rows
 }
 
+/// Whether a zone configuration of the spec, as opposed to one of SQL, cannot take effect.
+pub(super) fn is_unmet(row: &ZoneStatus) -> bool {
+    row.state == ZoneState::Rejected
+        || (row.state == ZoneState::Applied && !row.unsatisfiable.is_empty())
+        || row.unsatisfiable == OVERRIDDEN
+}
+
 fn row(target: &str, state: ZoneState, message: &str) -> ZoneStatus {
     ZoneStatus { target: target.into(), state, message: message.into(), ..ZoneStatus::default() }
 }
@@ -164,6 +183,7 @@ mod tests {
                 ZoneConfigsView { stored: [(target.clone(), stored)].into(), ..<_>::default() };
             let rows = zone_config_rows(&Declared { zones, ..<_>::default() }, &view, &[].into());
             assert_eq!(rows[0].unsatisfiable == OVERRIDDEN, is_overridden, "{wanted}");
+            assert_eq!(is_unmet(&rows[0]), is_overridden, "{wanted}");
         }
     }
 

@@ -12,7 +12,8 @@ use crate::outcome::ZoneConfigError;
 
 impl Scenario {
     /// `zone TARGET [owner=user] [to-go=N] [under=N] [violation=TEXT] [unsatisfiable=TEXT]
-    /// [outside=TEXT]` stores the target's declared settings, or empty ones if it is not declared.
+    /// [outside=TEXT] [loosens=TARGET]` stores the target's declared settings, or empty ones if it
+    /// is not declared.
     pub(super) fn zone(
         &mut self,
         target: &str,
@@ -32,6 +33,9 @@ impl Scenario {
         let view = self.observed.zone_configs.get_or_insert_default();
         let stored = StoredZoneConfig { settings: declared.unwrap_or_default(), ours };
         view.stored.insert(target.clone(), stored);
+        if let Some(parent) = keys.get("loosens") {
+            view.loosened.insert(target.clone(), vec![parent.parse()?]);
+        }
         view.conformance.insert(target, conformance);
         Ok(())
     }
