@@ -1,12 +1,10 @@
 //! `kubectl crdb zones conformance`: reports whether data satisfies its placement constraints,
 //! whether a copy was ever outside them, and how that was checked.
 
-use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use crdb_api::CrdbCluster;
-use crdb_api::v1alpha1::{PlacementState, ZoneState};
-use crdb_api::zones::Declared;
+use crdb_api::v1alpha1::PlacementState;
 use crdb_proto::admin::{
     ConformanceRequest, ConformanceResponse, Residency, ResidencyEvent, ResidencyVerdict,
     ZoneConformance,
@@ -14,8 +12,8 @@ use crdb_proto::admin::{
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::live;
-use super::selection::{Selection, target};
+use super::declarations::Declarations;
+use super::selection::Selection;
 use crate::cluster::ClusterHandle;
 use crate::failure::Failure;
 use crate::output::{self, Output, print};
@@ -28,14 +26,18 @@ pub(super) async fn run(
     with_history: bool,
 ) -> Result<ExitCode, Failure> {
     let request = ConformanceRequest { targets: Vec::new(), with_history };
-    let mut report =
-        tunnel::call_admin(handle, async |mut admin| admin.conformance(request).await).await?;
+    let declarations = Declarations::of(&handle.cluster, selection);
+    let (mut report, unwritten) = tunnel::call_admin(handle, async |mut admin| {
+        let unwritten = declarations.read_unwritten(&mut admin).await?;
+        Ok(admin.conformance(request).await?.map(|report| (report, unwritten)))
+    })
+    .await?;
+    let ineffective = [unwritten, declarations.overridden(&report.zones)].concat();
     report.zones.retain(|zone| selection.includes(&zone.name));
-    if let (Some(target), []) = (&selection.target, report.zones.as_slice()) {
+    if let (Some(target), [], []) = (&selection.target, &*report.zones, &*ineffective) {
         return Err(Failure::new(format!("{target} has no zone configuration of its own"))
             .hint("omit --target to see the zone that it inherits from"));
     }
-    let ineffective = ineffective_targets(&handle.cluster, &report, selection);
     let doubts = PlacementDoubts { ineffective, ..PlacementDoubts::of(&handle.cluster) };
     print(&match selection.listing.output {
         Output::Json => output::json(&document(&report, &doubts))?,
@@ -46,27 +48,6 @@ pub(super) async fn run(
     let all_conform =
         doubts.ineffective.is_empty() && report.zones.iter().all(|zone| conforms(zone, &doubts));
     Ok(if all_conform { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// Returns the objects whose declared constraints the database lacks, and so has not checked.
-fn ineffective_targets(
-    cluster: &CrdbCluster,
-    report: &ConformanceResponse,
-    selection: &Selection,
-) -> Vec<String> {
-    // The status is outdated while the operator is down, so the report counts too.
-    let reported = report.zones.iter().filter(|zone| zone.target.is_some());
-    let reported = BTreeSet::from_iter(reported.filter_map(|zone| target(&zone.name).ok()));
-    let declared = Declared::with_status(&cluster.spec, cluster.status.as_ref()).zones;
-    let ineffective = declared.iter().filter(|(target, settings)| {
-        let row = live::rows(cluster).find(|row| row.target == target.to_string());
-        let Ok(settings) = settings else { return true };
-        settings.has_constraints()
-            && row.is_none_or(|it| it.state != ZoneState::TargetMissing)
-            && (!reported.contains(target)
-                || row.is_some_and(|it| settings.has_constraints_beyond(&it.live)))
-    });
-    ineffective.map(|(it, _)| it.to_string()).filter(|it| selection.includes(it)).collect()
 }
 
 /// The findings that the database cannot make: its verdicts rest on declared localities, and on the
@@ -268,31 +249,6 @@ mod tests {
             Checked at 1970-01-01T00:01:30Z. Each store was asked.
         "#]]
         .assert_eq(&text(&report, &PlacementDoubts::default()));
-    }
-
-    #[test]
-    fn a_declaration_is_in_effect_only_if_both_the_status_and_the_database_have_it() {
-        let mut cluster = from_yaml(HEALTHY);
-        cluster.spec.topology = serde_yaml::from_str("regions: [{name: eu}]").unwrap();
-        let databases = "[{name: shop, partitions: [{table: t, name: p, regions: [eu]}]}]";
-        cluster.spec.databases = serde_yaml::from_str(databases).unwrap();
-        let name = "PARTITION p OF INDEX shop.public.t@t_pkey".to_owned();
-        let zone = ZoneConformance { name, target: Some(ZoneTarget::default()), ..<_>::default() };
-        for (state, live, is_reported, ineffective) in [
-            ("Applied", "constraints: '[+region=eu]'", true, 0),
-            ("Applied", "constraints: '[+region=eu]'", false, 1),
-            ("UserManaged", "gcTTLSeconds: '1'", true, 1),
-            ("TargetMissing", "", false, 0),
-        ] {
-            let target = "PARTITION p OF TABLE shop.public.t";
-            let status =
-                format!("zoneConfigs: [{{target: {target}, state: {state}, live: {{{live}}}}}]");
-            cluster.status = serde_yaml::from_str(&status).unwrap();
-            let zones = Vec::from_iter(is_reported.then(|| zone.clone()));
-            let report = ConformanceResponse { zones, ..ConformanceResponse::default() };
-            let found = ineffective_targets(&cluster, &report, &Selection::default());
-            assert_eq!(found.len(), ineffective, "{state}");
-        }
     }
 
     #[test]

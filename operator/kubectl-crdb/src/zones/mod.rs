@@ -4,6 +4,7 @@
 //! queries the database over a forwarded port.
 
 mod conformance;
+mod declarations;
 mod live;
 mod selection;
 mod set;
