@@ -35,7 +35,7 @@ pub(crate) enum ZoneObject {
 }
 
 /// An object with a zone configuration, by its exact name. A table outside the schema `public` has
-/// the name `schema.table`.
+/// the name `schema.table`, and so has one whose plain name could mean such a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ZoneName {
     /// A built-in zone.
@@ -205,7 +205,11 @@ impl ZoneObject {
         let database = self.table().and_then(|table| catalog.database_of(table));
         let database = database.map(|it| it.name.clone()).unwrap_or_default();
         let table = |it: &TableDesc| match catalog.schema_name(it.schema) {
-            PUBLIC => it.name.clone(),
+            PUBLIC
+                if catalog.tables_named(it.database, &it.name).all(|other| other.id == it.id) =>
+            {
+                it.name.clone()
+            }
             schema => format!("{schema}.{}", it.name),
         };
         match self {
@@ -308,16 +312,27 @@ impl CatalogData {
         Ok(layout::table_span(self.exact_table(database, name)?.id))
     }
 
-    /// Finds a table of the schema `public`, or else one that is named as `schema.table`.
+    /// Finds a table of the schema `public`, or one that is named as `schema.table`.
     fn exact_table(&self, database: &str, name: &str) -> Result<&Arc<TableDesc>> {
         let database = self.database(database).ok_or_else(|| undefined_database(database))?;
+        let mut tables = self.tables_named(database.id, name);
+        let table = tables.next().ok_or_else(|| undefined_table(name))?;
+        if tables.next().is_some() {
+            let message = format!(
+                "table name \"{name}\" is ambiguous: rename the table whose name has a period"
+            );
+            return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
+        }
+        Ok(table)
+    }
+
+    /// Returns the tables that `name` can mean, as a plain name or as `schema.table`.
+    fn tables_named(&self, database: u64, name: &str) -> impl Iterator<Item = &Arc<TableDesc>> {
         let splits =
             name.match_indices('.').filter_map(|(at, _)| name.get(..at).zip(name.get(at + 1..)));
-        let mut names = [(PUBLIC, name)].into_iter().chain(splits);
-        let found = names.find_map(|(schema, name)| {
-            self.table_by_id(self.relation_id(self.schema(database.id, schema)?.id, name)?)
-        });
-        found.ok_or_else(|| undefined_table(name))
+        [(PUBLIC, name)].into_iter().chain(splits).filter_map(move |(schema, name)| {
+            self.table_by_id(self.relation_id(self.schema(database, schema)?.id, name)?)
+        })
     }
 
     /// Returns the database of a live or retained table, in any state.

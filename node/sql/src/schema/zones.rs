@@ -38,19 +38,19 @@ impl SqlNode {
     /// There is no such object, or the catalog cannot be read.
     pub async fn zone_configs(&self, names: Vec<ZoneName>) -> Result<Vec<ZoneReport>> {
         let catalog = self.catalog().pin().await?.data();
-        let names = if names.is_empty() {
-            ZoneObject::configured(&catalog).iter().map(|object| object.name(&catalog)).collect()
+        let objects: Vec<_> = if names.is_empty() {
+            ZoneObject::configured(&catalog).into_iter().map(|it| (it.name(&catalog), it)).collect()
         } else {
-            names
+            let found = names.into_iter().map(|name| name.find(&catalog).map(|it| (name, it)));
+            found.collect::<Result<_>>()?
         };
-        let report = |name: ZoneName| {
-            let object = name.find(&catalog)?;
+        let report = |(name, object): (ZoneName, ZoneObject)| {
             let own = catalog.zones.own(object.path().id());
             let whole = catalog.zones.effective(&object.nearest_configured(&catalog).path());
             let stored = catalog.zones.is_stored(object.path().id());
-            Ok(ZoneReport { name, own, stored, whole })
+            ZoneReport { name, own, stored, whole }
         };
-        names.into_iter().map(report).collect()
+        Ok(objects.into_iter().map(report).collect())
     }
 
     /// Changes the zone configuration of the object `name`. False if there was nothing to discard.
