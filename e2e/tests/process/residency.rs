@@ -7,7 +7,7 @@ use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::zone_target::Target;
 use crdb_proto::admin::{
     ConformanceRequest, DecommissionPreflightRequest, DecommissionVerdict, DeleteZoneConfigRequest,
-    SetZoneConfigRequest, ZoneConfigsRequest, ZoneTarget,
+    SetZoneConfigRequest, ZoneConfigsRequest, ZoneTable, ZoneTarget,
 };
 use crdb_proto::kv::ZoneConfig;
 use tokio_postgres::Client;
@@ -248,4 +248,49 @@ async fn the_empty_ranges_of_a_planned_index_are_no_copies_outside() -> Result<(
         checked = check => checked,
         created = rows(&creator, "CREATE INDEX ON p (v)") => bail!("it did not wait: {created:?}"),
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_counts_the_splits_and_merges_of_ranges_that_it_never_sees() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let ([_eu, _east, west], client) = three_regions(dir.path()).await?;
+    configure(&client, "num_replicas = 1, constraints = '[+region=eu]'").await?;
+    for (change, ranges) in [("SPLIT AT VALUES (2), (3), (4)", "4"), ("UNSPLIT ALL", "1")] {
+        rows(&client, &format!("ALTER TABLE t {change}")).await?;
+        wait_for_rows(&client, "SELECT count(*) FROM [SHOW RANGES FROM TABLE t]", ranges).await?;
+        until("the status has the number of ranges", async || {
+            let real = rows(&client, "SELECT count(*) FROM [SHOW CLUSTER RANGES]").await?;
+            let reported = west.status().await?.ranges.unwrap_or_default().total;
+            Ok((real == [reported.to_string()]).then_some(()))
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_table_with_a_period_in_its_name_is_not_taken_for_one_in_a_schema() -> Result<()> {
+    let mut cluster = TestCluster::start(1).await?;
+    let node = cluster.node(1)?;
+    let client = node.connect().await?;
+    let mut admin = AdminClient::connect(format!("http://{}", node.address())).await?;
+    rows(&client, "CREATE SCHEMA s").await?;
+    for (table, ttl) in [("s.t", 100), ("\"s.t\"", 200)] {
+        rows(&client, &format!("CREATE TABLE {table} (k INT)")).await?;
+        let configure = format!("ALTER TABLE {table} CONFIGURE ZONE USING gc.ttlseconds = {ttl}");
+        rows(&client, &configure).await?;
+    }
+    let target = |name: &str| {
+        let table = ZoneTable { database: "defaultdb".to_owned(), name: name.to_owned() };
+        ZoneTarget { target: Some(Target::Table(table)) }
+    };
+    let zones = admin.zone_configs(ZoneConfigsRequest::default()).await?.into_inner().zones;
+    let ttl = |name| {
+        zones.iter().find(|it| it.target == Some(target(name)))?.own.as_ref()?.gc_ttl_seconds
+    };
+    ensure!(["s.t", "public.s.t"].map(ttl) == [Some(100), Some(200)], "{zones:?}");
+    admin.zone_configs(ZoneConfigsRequest { targets: vec![target("public.s.t")] }).await?;
+    let ambiguous = admin.zone_configs(ZoneConfigsRequest { targets: vec![target("s.t")] }).await;
+    ensure!(ambiguous.is_err_and(|it| it.code() == Code::InvalidArgument));
+    Ok(())
 }

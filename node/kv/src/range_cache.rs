@@ -108,6 +108,11 @@ impl RangeCache {
         }
     }
 
+    /// The number of cached ranges.
+    pub fn range_count(&self) -> usize {
+        self.ranges.read().len()
+    }
+
     /// Every descriptor known, ordered by start key.
     pub fn descriptors(&self) -> Vec<RangeDescriptor> {
         self.ranges.read().values().map(|r| r.descriptor.clone()).collect()

@@ -228,6 +228,13 @@ impl ClusterView {
         nodes.values().filter(|node| node.is_live(now, mono)).count()
     }
 
+    /// The number of ranges that the live nodes report to lead.
+    pub(crate) fn led_ranges(&self, now: Timestamp, mono: Duration) -> u64 {
+        let nodes = self.nodes.read();
+        let live = nodes.values().filter(|node| node.is_live(now, mono));
+        live.flat_map(|node| &node.stats).map(|stats| stats.leaders).sum()
+    }
+
     /// The nodes that are not live and may still hold replicas, which excludes decommissioned ones.
     pub fn down_nodes(&self, now: Timestamp, mono: Duration) -> BTreeSet<NodeId> {
         let nodes = self.nodes.read();

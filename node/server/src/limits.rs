@@ -160,6 +160,10 @@ crdb_settings::limits! {
         /// but only while a node is down.
         pub quorum_check_interval: Duration =
             Duration::from_secs(2), min Duration::from_millis(500);
+        /// Interval between comparisons of the range cache with the number of raft leaders. A
+        /// lasting difference reloads the cache from the meta entries.
+        pub range_census_interval: Duration =
+            Duration::from_secs(3), min Duration::from_millis(500);
         /// Ranges listed per reason, and replicas per node, in decommission responses. The rest are
         /// only counted.
         pub decommission_listed_max: usize = 100, min 5;

@@ -11,4 +11,5 @@ pub(super) mod heartbeat;
 pub(crate) mod inspector;
 pub(super) mod node_ids;
 pub(super) mod quorum_watch;
+pub(super) mod range_census;
 pub(super) mod store_feed;

@@ -16,6 +16,7 @@ use crate::node::cluster::gossip_loop::GossipLoop;
 use crate::node::cluster::health_loop::HealthLoop;
 use crate::node::cluster::heartbeat::Heartbeater;
 use crate::node::cluster::quorum_watch::QuorumWatch;
+use crate::node::cluster::range_census::RangeCensus;
 use crate::node::cluster::store_feed::StoreFeed;
 use crate::node::consistency::queue::ConsistencyQueue;
 use crate::node::drain::DrainOrderLoop;
@@ -372,6 +373,14 @@ fn spawn_monitors(member: &Member) {
         interval: process.limits().quorum_check_interval,
     };
     process.tasks.spawn_critical("quorum watch", quorums.run());
+    let census = RangeCensus {
+        sql: Arc::clone(&member.sql),
+        range_cache: Arc::clone(&process.range_cache),
+        view: Arc::clone(&process.view),
+        clock: process.clock.clone(),
+        limits: *process.limits(),
+    };
+    process.tasks.spawn_critical("range census", census.run());
     let sampler = Sampler {
         sql: Arc::clone(&member.sql),
         connections: Arc::clone(&member.connections),
