@@ -67,6 +67,12 @@ impl ZoneAdmin {
         Ok(())
     }
 
+    /// Whether the database confirms that an object does not exist.
+    pub(crate) async fn is_missing(&mut self, target: ZoneTarget) -> bool {
+        let request = admin::ZoneConfigsRequest { targets: vec![encode_target(target)] };
+        self.client.zone_configs(request).await.is_err_and(|it| it.code() == Code::NotFound)
+    }
+
     /// Removes a configuration if the operator owns it.
     pub(crate) async fn discard(&mut self, target: &ZoneTarget) -> Result<(), ZoneConfigError> {
         let (target, owner) = (Some(encode_target(target.clone())), keys::MANAGER.to_owned());

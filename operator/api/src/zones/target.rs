@@ -42,6 +42,12 @@ impl ZoneTarget {
             || matches!(self, ZoneTarget::Database(name) if name == "system")
     }
 
+    /// Returns the table of a partition, which has its rows even if the partition does not exist.
+    pub fn partitioned_table(&self) -> Option<ZoneTarget> {
+        let ZoneTarget::Partition(table, _) = self else { return None };
+        Some(ZoneTarget::Table(table.clone()))
+    }
+
     /// Whether `other` is this object or lies within it.
     pub fn contains(&self, other: &ZoneTarget) -> bool {
         use ZoneTarget::{Database, Index, Partition, Table};

@@ -141,6 +141,8 @@ pub struct Observed {
     pub databases_applied_recently: bool,
     /// The zone configurations, or `None` if they could not be read.
     pub zone_configs: Option<ZoneConfigsView>,
+    /// The error of an attempt to read them.
+    pub zone_configs_error: Option<String>,
     /// The results of the decommission preflight check, by node id.
     pub preflights: BTreeMap<u32, Preflight>,
     /// The preflight check of several live nodes that are to leave together.

@@ -413,7 +413,7 @@ impl StatusInputs<'_> {
             degraded,
             self.initialized(),
             replication::fully_replicated(status, self.observed.dropped_under_replicated()),
-            replication::constraints_satisfied(status),
+            replication::constraints_satisfied(status, self.observed.zone_configs_error.as_deref()),
             self.decommissioning(),
             self.eviction_allowed(&status.node_rows, now),
             self.storage_ready(),

@@ -37,7 +37,11 @@ pub(super) fn fully_replicated(status: &CrdbClusterStatus, dropped: u64) -> Cond
     (FULLY_REPLICATED, State::False, Reason::UnderReplicated, text)
 }
 
-pub(super) fn constraints_satisfied(status: &CrdbClusterStatus) -> ConditionUpdate {
+/// After a `read_error`, the zone rows are those of an earlier reconcile.
+pub(super) fn constraints_satisfied(
+    status: &CrdbClusterStatus,
+    read_error: Option<&str>,
+) -> ConditionUpdate {
     let update = |state, reason, text| (CONSTRAINTS_SATISFIED, state, reason, text);
     if let Some(text) = placement::mismatches(&status.node_rows) {
         return update(State::False, Reason::ZoneMismatch, text);
@@ -54,6 +58,11 @@ pub(super) fn constraints_satisfied(status: &CrdbClusterStatus) -> ConditionUpda
     if ranges.constraint_violations > 0 {
         let text = "some replicas violate the constraints of their zone configurations";
         return update(State::False, Reason::Violating, text.to_owned());
+    }
+    let has_declarations = status.zone_configs.iter().any(|it| it.state != ZoneState::Undeclared);
+    if let Some(error) = read_error.filter(|_| has_declarations) {
+        let text = format!("cannot read the zone configurations: {error}");
+        return update(State::Unknown, Reason::Unknown, text);
     }
     if let Some(text) = list_findings(status, unknown_reason) {
         return update(State::Unknown, Reason::Unknown, text);
@@ -111,5 +120,14 @@ mod tests {
         assert_eq!(message(0, 1, 7), "7 of 10 ranges lack replicas (z: 7)");
         assert_eq!(message(3, 0, 1), "3 of 10 ranges lack replicas (z: 1; other zones: 2)");
         assert_eq!(message(0, 2, 0), "2 of 10 ranges are unavailable");
+    }
+
+    #[test]
+    fn earlier_rows_do_not_vouch_for_configurations_that_cannot_be_read() {
+        let status =
+            "{ranges: {total: 1, underReplicated: 0, unavailable: 0, constraintViolations: 0},
+                       zoneConfigs: [{target: z, state: Applied, rangesToGo: 0}]}";
+        let state = |error| constraints_satisfied(&serde_yaml::from_str(status).unwrap(), error).1;
+        assert_eq!([None, Some("failed")].map(state), [State::True, State::Unknown]);
     }
 }

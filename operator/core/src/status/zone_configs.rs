@@ -14,6 +14,8 @@ const DISCARD_PENDING: &str = "it is discarded once every declaration is applied
 /// The finding for declared constraints that a user's configuration keeps out of effect.
 const OVERRIDDEN: &str = "its declared constraints are not in effect until the configuration that \
                           SQL has set is discarded";
+/// The finding for a declared partition that its table lacks.
+const UNPLACED: &str = "the table has no such partition, so its rows are not placed as declared";
 /// The message of a pending configuration at a site that is not the coordinator.
 const DELEGATED: &str = "not known to match this spec; only the coordinator's spec takes effect";
 
@@ -44,15 +46,16 @@ impl StatusInputs<'_> {
         let declared = self.declared_zones();
         let view = view.without_renamed(&declared, self.before);
         let mut rows = zone_config_rows(&declared, &view, &outcome.errors);
-        for (zone, loosened) in &view.loosened {
+        let overriding = view.loosened.iter().filter_map(|(zone, loosened)| {
+            let confined = declared.overridden_regions(&self.desired.spec, zone, loosened)?;
+            let remedy = "discard its constraints, or declare them in the spec";
+            Some((zone, format!("it allows nodes outside the regions of {confined}; {remedy}")))
+        });
+        let unplaced = outcome.unplaced_partitions.iter().map(|it| (it, UNPLACED.to_owned()));
+        for (zone, finding) in overriding.chain(unplaced) {
             let name = zone.to_string();
-            if let Some(confined) = declared.overridden_regions(&self.desired.spec, zone, loosened)
-                && let Some(row) = rows.iter_mut().find(|it| it.target == name)
-            {
-                row.unsatisfiable = format!(
-                    "it allows nodes outside the regions of {confined}; discard its constraints, \
-                     or declare them in the spec"
-                );
+            if let Some(row) = rows.iter_mut().find(|it| it.target == name) {
+                row.unsatisfiable = finding;
             }
         }
         truncate_by_urgency(rows)

@@ -26,16 +26,20 @@ impl<'a> Declarations<'a> {
         Self { spec: &cluster.spec, declared, selection }
     }
 
-    /// Lists the existing objects that lack their declared constraints, and unparsable targets.
+    /// Lists the declarations that existing rows lack, and unparsable targets.
     pub(super) async fn read_unwritten(&self, admin: &mut Admin) -> Result<Vec<String>, Status> {
         let stored = admin.zone_configs(ZoneConfigsRequest::default()).await?.into_inner().zones;
         let unreadable = self.declared.unreadable.keys().filter(|it| self.selection.includes(it));
         let mut found: Vec<_> = unreadable.cloned().collect();
         for target in self.unwritten(stored) {
-            let targets = vec![encode_target(target.clone())];
+            let holder = target.partitioned_table().unwrap_or_else(|| target.clone());
+            let targets = vec![encode_target(holder)];
             match admin.zone_configs(ZoneConfigsRequest { targets }).await {
                 Ok(_) => found.push(target.to_string()),
                 Err(status) if status.code() == Code::NotFound => {}
+                Err(status) if status.code() == Code::InvalidArgument => {
+                    found.push(format!("{target}: {}", status.message()));
+                }
                 Err(status) => return Err(status),
             }
         }

@@ -1,5 +1,6 @@
 //! Writes the planned zone configurations. No failure here stops the rest of the reconcile.
 
+use crdb_api::v1alpha1::ZoneState;
 use crdb_operator_core::observed::Observed;
 use crdb_operator_core::outcome::ZoneConfigOutcome;
 use crdb_operator_core::plan::ZoneConfigPlan;
@@ -24,6 +25,13 @@ pub(super) async fn write(
         let mut database = ctx.admin.zones(&gateway).await?;
         for (target, settings) in &plan.writes {
             if let Err(error) = database.set(target, settings).await {
+                if error.state == ZoneState::TargetMissing
+                    && settings.has_constraints()
+                    && let Some(table) = target.partitioned_table()
+                    && !database.is_missing(table).await
+                {
+                    outcome.unplaced_partitions.push(target.clone());
+                }
                 outcome.errors.insert(target.clone(), error);
             }
         }

@@ -148,7 +148,7 @@ pub(super) async fn zone_configs(
     ctx: &Context,
     desired: &Desired,
     observed: &Observed,
-) -> Option<ZoneConfigsView> {
+) -> Option<Result<ZoneConfigsView, String>> {
     if !can_read_zone_configs(observed, &ctx.limits) {
         return None;
     }
@@ -165,8 +165,8 @@ pub(super) async fn zone_configs(
         }
         Ok::<_, CallError>(database.with_conformance(stored).await)
     };
-    let result = tokio::time::timeout(ctx.limits.zone_config_timeout, Box::pin(read)).await;
-    let result =
-        result.inspect_err(|_| tracing::warn!("reading the zone configurations timed out")).ok()?;
-    result.inspect_err(|error| tracing::debug!(%error, "cannot read the zone configurations")).ok()
+    Some(match tokio::time::timeout(ctx.limits.zone_config_timeout, Box::pin(read)).await {
+        Ok(result) => result.map_err(|error| error.to_string()),
+        Err(_) => Err("the request timed out".to_owned()),
+    })
 }

@@ -139,5 +139,6 @@ async fn query(
     observed.preflights = preflights;
     observed.joint_preflight = joint_preflight;
     observed.progress = progress;
-    observed.zone_configs = zone_configs;
+    observed.zone_configs_error = zone_configs.as_ref().and_then(|it| it.as_ref().err()).cloned();
+    observed.zone_configs = zone_configs.and_then(Result::ok);
 }
