@@ -43,7 +43,10 @@ pub(super) fn progress(
             None
         }
         (None, None) if status.release.as_ref() == Some(release) => {
-            return Progress::done(&format!("all nodes run {release}, and no upgrade is pending"));
+            return Progress::done(&match &spec.multi_cluster {
+                Some(sites) => format!("all nodes of site {} run {release}", sites.site),
+                None => format!("all nodes run {release}, and no upgrade is pending"),
+            });
         }
         (None, None) => {
             lines.push("waiting for the operator".to_owned());
