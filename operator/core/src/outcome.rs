@@ -47,8 +47,6 @@ pub struct Applied {
 /// The result of changing zone configurations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZoneConfigOutcome {
-    /// The partitions with declared constraints that are missing from an existing table.
-    pub unplaced_partitions: Vec<ZoneTarget>,
     /// The errors of the changes that failed.
     pub errors: BTreeMap<ZoneTarget, ZoneConfigError>,
     /// The configurations after the writes, if they differ from the observed ones. The database's

@@ -1,6 +1,6 @@
 //! Admin calls for zone configurations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_api::keys;
 use crdb_api::v1alpha1::{ZoneSettings, ZoneState};
@@ -67,10 +67,27 @@ impl ZoneAdmin {
         Ok(())
     }
 
-    /// Whether the database confirms that an object does not exist.
-    pub(crate) async fn is_missing(&mut self, target: ZoneTarget) -> bool {
-        let request = admin::ZoneConfigsRequest { targets: vec![encode_target(target)] };
-        self.client.zone_configs(request).await.is_err_and(|it| it.code() == Code::NotFound)
+    /// Returns the targets that do not exist. For such a partition, it also checks the table.
+    pub(crate) async fn missing(
+        &mut self,
+        mut targets: Vec<ZoneTarget>,
+    ) -> Result<BTreeSet<ZoneTarget>, CallError> {
+        let mut missing = BTreeSet::new();
+        while let Some(target) = targets.pop() {
+            let request =
+                admin::ZoneConfigsRequest { targets: vec![encode_target(target.clone())] };
+            let Err(status) = self.client.zone_configs(request).await else { continue };
+            match status.code() {
+                Code::NotFound => {
+                    targets.extend(target.partitioned_table());
+                    missing.insert(target);
+                }
+                // The write of this target reports that.
+                Code::InvalidArgument => {}
+                _ => return Err(call_failed("ZoneConfigs", &self.address, &status)),
+            }
+        }
+        Ok(missing)
     }
 
     /// Removes a configuration if the operator owns it.
@@ -114,6 +131,7 @@ fn decode_reports(
     ZoneConfigsView {
         stored,
         conformance: conformance.collect(),
+        missing: BTreeSet::new(),
         loosened,
         dropped_under_replicated,
     }

@@ -13,6 +13,8 @@ pub struct ZoneConfigsView {
     pub stored: BTreeMap<ZoneTarget, StoredZoneConfig>,
     /// The conformance report, or empty if it was not needed or could not be read.
     pub conformance: BTreeMap<ZoneTarget, Conformance>,
+    /// The declared objects that do not exist, and those of their tables that do not either.
+    pub missing: BTreeSet<ZoneTarget>,
     /// The zones that allow a node which enclosing zones exclude, each with those zones.
     pub loosened: BTreeMap<ZoneTarget, Vec<ZoneTarget>>,
     /// The number of under-replicated ranges that hold only dropped data under an unsatisfiable

@@ -51,8 +51,7 @@ impl StatusInputs<'_> {
             let remedy = "discard its constraints, or declare them in the spec";
             Some((zone, format!("it allows nodes outside the regions of {confined}; {remedy}")))
         });
-        let unplaced = outcome.unplaced_partitions.iter().map(|it| (it, UNPLACED.to_owned()));
-        for (zone, finding) in overriding.chain(unplaced) {
+        for (zone, finding) in overriding {
             let name = zone.to_string();
             if let Some(row) = rows.iter_mut().find(|it| it.target == name) {
                 row.unsatisfiable = finding;
@@ -82,6 +81,9 @@ pub(crate) fn zone_config_rows(
         let (state, message) = match (errors.get(target), declared.zones.get(target)) {
             (Some(error), _) => (error.state, error.message.as_str()),
             (None, Some(Err(why))) => (ZoneState::Rejected, why.as_str()),
+            (None, Some(Ok(_))) if view.missing.contains(target) => {
+                (ZoneState::TargetMissing, "the object does not exist")
+            }
             (None, Some(Ok(settings))) => match view.state(target, settings) {
                 state @ ZoneState::UserManaged => {
                     (state, "it was set by SQL and is left alone; takeOver: true replaces it")
@@ -102,6 +104,12 @@ pub(crate) fn zone_config_rows(
             // The report is about the user's configuration, and would hide this.
             OVERRIDDEN.clone_into(&mut row.unsatisfiable);
             return row;
+        }
+        if view.missing.contains(target)
+            && settings.is_some_and(|it| it.has_constraints())
+            && target.partitioned_table().is_some_and(|table| !view.missing.contains(&table))
+        {
+            UNPLACED.clone_into(&mut row.unsatisfiable);
         }
         let Some(conformance) = view.conformance.get(target).cloned() else { return row };
         // The size of a zone changes with every write, and each change would be a status update.
@@ -224,5 +232,25 @@ mod tests {
         let moving = ZoneStatus { ranges_to_go: Some(1), ..row("", ZoneState::Undeclared, "") };
         let rows = truncate_by_urgency([vec![done; ZONE_ROWS_MAX], vec![moving.clone()]].concat());
         assert_eq!((rows.len(), &rows[0]), (ZONE_ROWS_MAX, &moving));
+    }
+
+    /// A follower site writes nothing, so it has no error that names the missing object.
+    #[test]
+    fn a_missing_partition_is_unsatisfiable_only_if_its_table_exists() {
+        let (partition, table) = ("PARTITION p OF TABLE d.t", "TABLE d.t");
+        let settings = serde_yaml::from_str("constraints: [{all: [+a=b]}]").unwrap();
+        let zones = [(partition.parse().unwrap(), Ok(settings))].into();
+        let declared = Declared { zones, ..Declared::default() };
+        for (missing, expected) in [
+            (&[][..], (ZoneState::Pending, "")),
+            (&[partition], (ZoneState::TargetMissing, UNPLACED)),
+            (&[partition, table], (ZoneState::TargetMissing, "")),
+        ] {
+            let missing = missing.iter().map(|it| it.parse().unwrap()).collect();
+            let view = ZoneConfigsView { missing, ..ZoneConfigsView::default() };
+            let row = zone_config_rows(&declared, &view, &[].into()).remove(0);
+            assert_eq!((row.state, row.unsatisfiable.as_str()), expected);
+            assert!(!is_unmet(&row));
+        }
     }
 }

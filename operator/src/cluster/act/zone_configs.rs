@@ -1,7 +1,6 @@
 //! Writes the planned zone configurations. No failure here stops the rest of the reconcile.
 
-use crdb_api::v1alpha1::ZoneState;
-use crdb_operator_core::observed::Observed;
+use crdb_operator_core::observed::{Observed, ZoneConfigsView};
 use crdb_operator_core::outcome::ZoneConfigOutcome;
 use crdb_operator_core::plan::ZoneConfigPlan;
 use crdb_operator_core::validate::Desired;
@@ -25,13 +24,6 @@ pub(super) async fn write(
         let mut database = ctx.admin.zones(&gateway).await?;
         for (target, settings) in &plan.writes {
             if let Err(error) = database.set(target, settings).await {
-                if error.state == ZoneState::TargetMissing
-                    && settings.has_constraints()
-                    && let Some(table) = target.partitioned_table()
-                    && !database.is_missing(table).await
-                {
-                    outcome.unplaced_partitions.push(target.clone());
-                }
                 outcome.errors.insert(target.clone(), error);
             }
         }
@@ -45,7 +37,9 @@ pub(super) async fn write(
         // is expensive, then still holds.
         let stored = database.stored().await?;
         if observed.zone_configs.as_ref().is_none_or(|before| before.stored != stored) {
-            outcome.read_back = Some(database.with_conformance(stored).await);
+            let missing = database.missing(outcome.errors.keys().cloned().collect()).await?;
+            outcome.read_back =
+                Some(ZoneConfigsView { missing, ..database.with_conformance(stored).await });
         }
         Ok::<(), CallError>(())
     };

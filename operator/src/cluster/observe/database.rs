@@ -157,13 +157,13 @@ pub(super) async fn zone_configs(
         let mut database = ctx.admin.zones(&gateway).await?;
         let stored = database.stored().await?;
         let ranges = observed.view().and_then(|view| view.ranges).unwrap_or_default();
-        if stored.is_empty()
-            && ranges.under_replicated == 0
-            && Declared::of(&desired.spec).zones.is_empty()
-        {
+        let declared = Declared::of(&desired.spec).zones;
+        if stored.is_empty() && ranges.under_replicated == 0 && declared.is_empty() {
             return Ok(ZoneConfigsView::default());
         }
-        Ok::<_, CallError>(database.with_conformance(stored).await)
+        let unwritten = declared.into_keys().filter(|target| !stored.contains_key(target));
+        let missing = database.missing(unwritten.collect()).await?;
+        Ok::<_, CallError>(ZoneConfigsView { missing, ..database.with_conformance(stored).await })
     };
     Some(match tokio::time::timeout(ctx.limits.zone_config_timeout, Box::pin(read)).await {
         Ok(result) => result.map_err(|error| error.to_string()),
