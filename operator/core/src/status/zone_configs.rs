@@ -151,9 +151,9 @@ fn unread_rows(declared: &Declared, known: &[ZoneStatus]) -> Vec<ZoneStatus> {
     rows
 }
 
-/// Whether a zone configuration of the spec, as opposed to one of SQL, cannot take effect.
+/// Whether a zone configuration of the spec, as opposed to one of SQL, is not in effect.
 pub(super) fn is_unmet(row: &ZoneStatus) -> bool {
-    row.state == ZoneState::Rejected
+    matches!(row.state, ZoneState::Rejected | ZoneState::Pending)
         || (row.state == ZoneState::Applied && !row.unsatisfiable.is_empty())
         || row.unsatisfiable == OVERRIDDEN
 }
@@ -250,7 +250,7 @@ mod tests {
             let view = ZoneConfigsView { missing, ..ZoneConfigsView::default() };
             let row = zone_config_rows(&declared, &view, &[].into()).remove(0);
             assert_eq!((row.state, row.unsatisfiable.as_str()), expected);
-            assert!(!is_unmet(&row));
+            assert_eq!(is_unmet(&row), row.state == ZoneState::Pending);
         }
     }
 }
