@@ -20,11 +20,19 @@ const OF_T: &str = "WHERE target = 'TABLE defaultdb.public.t'";
 
 /// Starts one node in each of the regions eu, east and west, with a table `t` replicated to all.
 pub(crate) async fn three_regions(dir: &Path) -> Result<([Node; 3], Client)> {
+    three_regions_with_limits(dir, None).await
+}
+
+async fn three_regions_with_limits(
+    dir: &Path,
+    limits: Option<&str>,
+) -> Result<([Node; 3], Client)> {
     let node = |region| Node::new(dir, region, "start", &[&format!("--locality=region={region}")]);
     let mut nodes = [node("eu")?, node("east")?, node("west")?];
     let join = nodes.each_ref().map(Node::address).join(",");
     for node in &mut nodes {
         node.push_arg(format!("--join={join}"));
+        limits.into_iter().for_each(|it| node.push_env("CRDB_LIMITS", it.to_owned()));
         node.start()?;
     }
     let client = nodes[0].connect().await?;
@@ -253,7 +261,8 @@ async fn the_empty_ranges_of_a_planned_index_are_no_copies_outside() -> Result<(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_counts_the_splits_and_merges_of_ranges_that_it_never_sees() -> Result<()> {
     let dir = tempfile::tempdir()?;
-    let ([_eu, _east, west], client) = three_regions(dir.path()).await?;
+    let limits = "server.merge_cold_period=100,server.merge_retry_delay=200";
+    let ([_eu, _east, west], client) = three_regions_with_limits(dir.path(), Some(limits)).await?;
     configure(&client, "num_replicas = 1, constraints = '[+region=eu]'").await?;
     for (change, ranges) in [("SPLIT AT VALUES (2), (3), (4)", "4"), ("UNSPLIT ALL", "1")] {
         rows(&client, &format!("ALTER TABLE t {change}")).await?;
