@@ -227,6 +227,11 @@ async fn the_report_names_the_zones_that_a_table_loosens() -> Result<()> {
         let loosened = zones.iter().filter(|it| ids.contains(&it.zone_id));
         ensure!(Vec::from_iter(loosened.map(|it| it.name.as_str())) == expected, "{ids:?}");
     }
+    client.batch_execute("INSERT INTO t VALUES (-1)").await?;
+    client.batch_execute("DROP TABLE t").await?;
+    let zones = admin.conformance(ConformanceRequest::default()).await?.into_inner().zones;
+    let table = zones.iter().find(|it| it.name == "TABLE defaultdb.public.t (dropped)");
+    ensure!(table.is_some_and(|it| it.loosened_zone_ids.len() == 1), "{zones:?}");
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use crdb_operator_core::outcome::ZoneConfigError;
 use crdb_proto::admin;
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_zone_proto::{
-    decode_loosened, decode_settings, decode_target, encode_settings, encode_target,
+    decode_loosenings, decode_settings, decode_target, encode_settings, encode_target,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tonic::transport::Channel;
@@ -124,7 +124,7 @@ fn decode_reports(
     let dropped = reports.iter().filter(|it| it.target.is_none() && !it.unsatisfiable.is_empty());
     let dropped_under_replicated =
         dropped.map(|it| it.ranges.unwrap_or_default().under_replicated).sum();
-    let loosened = decode_loosened(&reports);
+    let loosenings = decode_loosenings(&reports);
     let conformance = reports.into_iter().filter_map(|mut report| {
         Some((decode_target(report.target.take()?)?, decode_conformance(report)))
     });
@@ -132,7 +132,7 @@ fn decode_reports(
         stored,
         conformance: conformance.collect(),
         missing: BTreeSet::new(),
-        loosened,
+        loosenings,
         dropped_under_replicated,
     }
 }

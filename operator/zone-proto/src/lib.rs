@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crdb_api::v1alpha1::{ConstraintSet, ZoneSettings};
-use crdb_api::zones::{Constraint, TableName, ZoneTarget};
+use crdb_api::zones::{Constraint, Loosening, TableName, ZoneTarget};
 use crdb_proto::admin::zone_target::Target as Object;
 use crdb_proto::{admin, kv};
 
@@ -37,17 +37,24 @@ pub fn decode_target(target: admin::ZoneTarget) -> Option<ZoneTarget> {
     })
 }
 
-/// Returns each zone that allows a node which enclosing zones exclude, with those zones.
-pub fn decode_loosened(
-    reports: &[admin::ZoneConformance],
-) -> BTreeMap<ZoneTarget, Vec<ZoneTarget>> {
-    let by_id = BTreeMap::from_iter(reports.iter().map(|it| (it.zone_id, &it.target)));
-    let target = |id| decode_target((*by_id.get(id)?).clone()?);
-    let loosening = reports.iter().filter(|it| !it.loosened_zone_ids.is_empty());
-    let pairs = loosening.filter_map(|it| {
-        Some((target(&it.zone_id)?, it.loosened_zone_ids.iter().filter_map(target).collect()))
-    });
-    pairs.collect()
+/// Removes the suffix with which a report marks rows that await garbage collection.
+pub fn object_name(reported: &str) -> &str {
+    reported.trim_end_matches(" (dropped)").trim_end_matches(" (old rows)")
+}
+
+/// Returns the zones that allow a node which enclosing zones exclude.
+pub fn decode_loosenings(reports: &[admin::ZoneConformance]) -> Vec<Loosening> {
+    let by_id = BTreeMap::from_iter(reports.iter().map(|it| (it.zone_id, it)));
+    let target = |report: &admin::ZoneConformance| match report.target.clone() {
+        Some(target) => decode_target(target),
+        None => object_name(&report.name).parse().ok(),
+    };
+    let loosening = |report: &admin::ZoneConformance| {
+        let loosened = report.loosened_zone_ids.iter().filter_map(|id| target(by_id.get(id)?));
+        let (zone, is_dropped) = (target(report)?, report.target.is_none());
+        Some(Loosening { zone, is_dropped, loosened: loosened.collect() })
+    };
+    reports.iter().filter(|it| !it.loosened_zone_ids.is_empty()).filter_map(loosening).collect()
 }
 
 /// Converts settings for a request.

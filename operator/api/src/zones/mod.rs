@@ -30,6 +30,31 @@ pub struct Declared {
     pub unreadable: BTreeMap<String, String>,
 }
 
+/// A zone whose configuration allows a node that enclosing zones exclude.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Loosening {
+    /// The object that has the configuration.
+    pub zone: ZoneTarget,
+    /// Whether the object is gone, and its rows await garbage collection.
+    pub is_dropped: bool,
+    /// The enclosing zones that exclude the node, innermost first.
+    pub loosened: Vec<ZoneTarget>,
+}
+
+impl Default for Loosening {
+    fn default() -> Self {
+        let zone = ZoneTarget::Range("default".to_owned());
+        Self { zone, is_dropped: false, loosened: Vec::new() }
+    }
+}
+
+impl Loosening {
+    /// Returns the zone's name in reports.
+    pub fn name(&self) -> String {
+        format!("{}{}", self.zone, if self.is_dropped { " (dropped)" } else { "" })
+    }
+}
+
 /// The regions in which the other sites of a database have nodes.
 pub type RemoteRegions<'a> = BTreeSet<&'a String>;
 
@@ -71,19 +96,18 @@ impl Declared {
         declared
     }
 
-    /// Returns the object whose `regions` the rows of `zone` may leave, although the spec makes no
-    /// exception for them. `loosened` has the zones that exclude a node which `zone` allows.
+    /// Returns the object whose `regions` the rows of a zone may leave, although the spec makes no
+    /// exception for them.
     pub fn overridden_regions<'a>(
         &self,
         spec: &CrdbClusterSpec,
-        zone: &ZoneTarget,
-        loosened: &'a [ZoneTarget],
+        loosening: &'a Loosening,
     ) -> Option<&'a ZoneTarget> {
-        let own = self.zones.get(zone).and_then(|it| it.as_ref().ok());
+        let own = self.zones.get(&loosening.zone).and_then(|it| it.as_ref().ok());
         if own.is_some_and(|it| it.constraints.is_some()) {
             return None;
         }
-        loosened.iter().find(|it| region_lists(spec).any(|(target, _)| target == **it))
+        loosening.loosened.iter().find(|it| region_lists(spec).any(|(target, _)| target == **it))
     }
 
     fn add(&mut self, target: ZoneTarget, settings: Result<ZoneSettings, String>) {

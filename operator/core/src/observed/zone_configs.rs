@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_api::v1alpha1::{CrdbClusterStatus, ZoneSettings, ZoneState};
-use crdb_api::zones::{Declared, ZoneTarget};
+use crdb_api::zones::{Declared, Loosening, ZoneTarget};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// The zone configurations in the database.
@@ -15,8 +15,8 @@ pub struct ZoneConfigsView {
     pub conformance: BTreeMap<ZoneTarget, Conformance>,
     /// The declared objects that do not exist, and those of their tables that do not either.
     pub missing: BTreeSet<ZoneTarget>,
-    /// The zones that allow a node which enclosing zones exclude, each with those zones.
-    pub loosened: BTreeMap<ZoneTarget, Vec<ZoneTarget>>,
+    /// The zones that allow a node which enclosing zones exclude.
+    pub loosenings: Vec<Loosening>,
     /// The number of under-replicated ranges that hold only dropped data under an unsatisfiable
     /// configuration. Nobody can correct it, so they stay until garbage collection.
     pub dropped_under_replicated: u64,

@@ -46,15 +46,21 @@ impl StatusInputs<'_> {
         let declared = self.declared_zones();
         let view = view.without_renamed(&declared, self.before);
         let mut rows = zone_config_rows(&declared, &view, &outcome.errors);
-        let overriding = view.loosened.iter().filter_map(|(zone, loosened)| {
-            let confined = declared.overridden_regions(&self.desired.spec, zone, loosened)?;
-            let remedy = "discard its constraints, or declare them in the spec";
-            Some((zone, format!("it allows nodes outside the regions of {confined}; {remedy}")))
-        });
-        for (zone, finding) in overriding {
-            let name = zone.to_string();
-            if let Some(row) = rows.iter_mut().find(|it| it.target == name) {
-                row.unsatisfiable = finding;
+        for loosening in &view.loosenings {
+            let Some(confined) = declared.overridden_regions(&self.desired.spec, loosening) else {
+                continue;
+            };
+            let name = loosening.name();
+            if rows.iter().all(|it| it.target != name) {
+                rows.push(row(&name, ZoneState::Undeclared, ""));
+            }
+            let remedy = match loosening.is_dropped {
+                true => "its rows stay there until garbage collection",
+                false => "discard its constraints, or declare them in the spec",
+            };
+            for row in rows.iter_mut().filter(|it| it.target == name) {
+                row.unsatisfiable =
+                    format!("it allows nodes outside the regions of {confined}; {remedy}");
             }
         }
         truncate_by_urgency(rows)

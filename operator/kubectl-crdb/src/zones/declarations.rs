@@ -7,7 +7,7 @@ use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::CrdbClusterSpec;
 use crdb_api::zones::{Declared, ZoneTarget};
 use crdb_proto::admin::{ZoneConfigReport, ZoneConfigsRequest, ZoneConformance};
-use crdb_zone_proto::{decode_loosened, decode_settings, decode_target, encode_target};
+use crdb_zone_proto::{decode_loosenings, decode_settings, decode_target, encode_target};
 use tonic::{Code, Status};
 
 use super::selection::Selection;
@@ -61,10 +61,10 @@ impl<'a> Declarations<'a> {
 
     /// Lists the objects whose `regions` a configuration within them overrides.
     pub(super) fn overridden(&self, reports: &[ZoneConformance]) -> Vec<String> {
-        let loosening = decode_loosened(reports).into_iter().filter(|(it, _)| self.concerns(it));
-        let findings = loosening.filter_map(|(zone, loosened)| {
-            let confined = self.declared.overridden_regions(self.spec, &zone, &loosened)?;
-            Some(format!("{confined}, overridden by {zone}"))
+        let selected = decode_loosenings(reports).into_iter().filter(|it| self.concerns(&it.zone));
+        let findings = selected.filter_map(|loosening| {
+            let confined = self.declared.overridden_regions(self.spec, &loosening)?;
+            Some(format!("{confined}, overridden by {}", loosening.name()))
         });
         findings.collect()
     }
@@ -122,14 +122,28 @@ mod tests {
             loosened_zone_ids: loosened.to_vec(),
             ..ZoneConformance::default()
         };
+        let dropped = |zone_id, name: &str| ZoneConformance {
+            zone_id,
+            name: name.to_owned(),
+            loosened_zone_ids: vec![1],
+            ..ZoneConformance::default()
+        };
         let reports = [
             zone(1, "DATABASE shop", &[]),
             zone(2, "PARTITION p OF TABLE shop.s.t", &[1]),
             zone(3, "TABLE shop.u", &[1]),
             zone(4, "DATABASE other", &[]),
             zone(5, "TABLE other.u", &[4]),
+            dropped(6, "PARTITION p OF INDEX shop.s.t@t_pkey (old rows)"),
+            dropped(7, "PARTITION q OF INDEX shop.public.t@t_pkey (old rows)"),
+            dropped(8, "INDEX shop.public.u@i (dropped)"),
         ];
         let found = Declarations::of(&cluster(), &Selection::default()).overridden(&reports);
-        assert_eq!(found, ["DATABASE shop, overridden by TABLE shop.public.u"]);
+        let zones = [
+            "TABLE shop.public.u",
+            "PARTITION q OF TABLE shop.public.t (dropped)",
+            "INDEX shop.public.u@i (dropped)",
+        ];
+        assert_eq!(found, zones.map(|it| format!("DATABASE shop, overridden by {it}")));
     }
 }

@@ -25,6 +25,6 @@ impl Selection {
 /// Parses an object in its SQL form, or in the short form of `crdb zone`. Rows that await garbage
 /// collection count as part of their former object.
 pub(super) fn target(text: &str) -> Result<ZoneTarget, String> {
-    let text = text.trim_end_matches(" (dropped)").trim_end_matches(" (old rows)");
+    let text = crdb_zone_proto::object_name(text);
     text.parse().or_else(|error| text.parse::<Zone>().map_err(|_| error)?.sql().parse())
 }

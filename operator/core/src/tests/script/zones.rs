@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 
 use crdb_api::v1alpha1::ZoneState;
-use crdb_api::zones::{Declared, ZoneTarget};
+use crdb_api::zones::{Declared, Loosening, ZoneTarget};
 
 use super::{Scenario, number};
 use crate::observed::{Conformance, StoredZoneConfig};
@@ -12,8 +12,8 @@ use crate::outcome::ZoneConfigError;
 
 impl Scenario {
     /// `zone TARGET [owner=user] [to-go=N] [under=N] [violation=TEXT] [unsatisfiable=TEXT]
-    /// [outside=TEXT] [loosens=TARGET]` stores the target's declared settings, or empty ones if it
-    /// is not declared.
+    /// [outside=TEXT] [loosens=TARGET [dropped=true]]` stores the target's declared settings, or
+    /// empty ones if it is not declared.
     pub(super) fn zone(
         &mut self,
         target: &str,
@@ -31,11 +31,15 @@ impl Scenario {
             ..Conformance::default()
         };
         let view = self.observed.zone_configs.get_or_insert_default();
+        if let Some(parent) = keys.get("loosens") {
+            let (zone, is_dropped) = (target.clone(), keys.contains_key("dropped"));
+            view.loosenings.push(Loosening { zone, is_dropped, loosened: vec![parent.parse()?] });
+            if is_dropped {
+                return Ok(());
+            }
+        }
         let stored = StoredZoneConfig { settings: declared.unwrap_or_default(), ours };
         view.stored.insert(target.clone(), stored);
-        if let Some(parent) = keys.get("loosens") {
-            view.loosened.insert(target.clone(), vec![parent.parse()?]);
-        }
         view.conformance.insert(target, conformance);
         Ok(())
     }
