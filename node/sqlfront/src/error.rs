@@ -1,6 +1,9 @@
 //! Parse errors and their SQLSTATEs.
 
 use crate::ast::Pos;
+use crate::limits::MAX_DEPTH;
+
+pub(crate) type Result<T> = std::result::Result<T, ParseError>;
 
 /// The error for SQL text that does not parse.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -61,6 +64,17 @@ impl ParseErrorKind {
 impl ParseError {
     pub(crate) fn new(kind: ParseErrorKind, message: impl Into<String>, pos: Pos) -> ParseError {
         ParseError { kind, message: message.into(), detail: None, hint: None, pos }
+    }
+
+    pub(crate) fn syntax(message: impl Into<String>, pos: Pos) -> ParseError {
+        ParseError::new(ParseErrorKind::Syntax, message, pos)
+    }
+
+    /// Returns the error for a statement that is nested too deeply.
+    pub(crate) fn too_deep(pos: Pos) -> ParseError {
+        let message = "the statement is nested too deeply";
+        let hint = Some(format!("Expressions and queries may nest {MAX_DEPTH} levels deep."));
+        ParseError { hint, ..ParseError::new(ParseErrorKind::TooComplex, message, pos) }
     }
 
     /// Returns the error for a recognised but unimplemented feature.

@@ -1,16 +1,16 @@
 //! Statement fingerprints: the text without its constants, comments and layout.
 //!
 //! Statements that differ only in their values, or in the length of their lists, share one. Like a
-//! template, it is made by the scanner, without parsing.
+//! template, it is made by the lexer, without parsing.
 
-use crate::parser::scanner::token_ranges;
+use crate::lexer::{Lexeme, Token, lex};
 
 /// The text that stands for further items of a list.
 const MORE: &str = ", ...";
 
-/// The kind of a token, as far as spacing and lists depend on it.
+/// The class of a token, as far as spacing and lists depend on it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Token {
+enum Class {
     Word,
     /// `IS` or `NOT`, after which `NULL` and `TRUE` are no values.
     Predicate,
@@ -28,22 +28,18 @@ enum Token {
 /// Returns the fingerprint of a statement, cut after about `bytes_max` bytes.
 #[must_use]
 pub fn fingerprint(text: &str, bytes_max: usize) -> String {
-    let mut out = Output { text: String::new(), last: Token::Open, groups: Vec::new() };
-    let mut end = 0;
-    for at in token_ranges(text) {
-        let is_adjacent = std::mem::replace(&mut end, at.end) == at.start;
-        let (Some(token), Some(rest)) = (text.get(at.clone()), text.get(at.end..)) else { break };
-        if token.starts_with("--") || token.starts_with("/*") {
-            end = usize::MAX;
-            continue;
+    let mut out = Output { text: String::new(), last: Class::Open, groups: Vec::new() };
+    let (mut lexemes, mut end) = (lex(text).peekable(), 0);
+    while let Some(mut lexeme) = lexemes.next() {
+        let is_adjacent = end == lexeme.start;
+        // A sign is part of its number.
+        if lexeme.token == Token::Minus
+            && !matches!(out.last, Class::Word | Class::Constant | Class::Close)
+        {
+            lexeme = lexemes.next_if(|it| it.token == Token::Number).unwrap_or(lexeme);
         }
-        let before_digit = rest.starts_with(|it: char| it.is_ascii_digit());
-        let kind = classify(token, out.last, before_digit);
-        // The scanner splits `1.5`, `-1` and `$1`.
-        if out.last == Token::Constant && is_adjacent && (kind == Token::Constant || token == ".") {
-            continue;
-        }
-        out.push(token, kind, is_adjacent);
+        end = lexeme.end();
+        out.push(lexeme.text, classify(&lexeme, out.last), is_adjacent);
         if out.text.len() > bytes_max {
             let end = (0..=bytes_max).rev().find(|at| out.text.is_char_boundary(*at));
             out.text.truncate(end.unwrap_or(0));
@@ -56,39 +52,40 @@ pub fn fingerprint(text: &str, bytes_max: usize) -> String {
     out.text
 }
 
-fn classify(token: &str, last: Token, before_digit: bool) -> Token {
-    let is = |words: &[&str]| words.iter().any(|word| token.eq_ignore_ascii_case(word));
-    let follows_value = matches!(last, Token::Word | Token::Constant | Token::Close);
-    match token.as_bytes() {
-        [b'0'..=b'9' | b'\'' | b'$', ..] | [b'e' | b'E', b'\'', ..] => Token::Constant,
-        [b'-' | b'.'] if before_digit && !follows_value => Token::Constant,
-        [b'(' | b'['] => Token::Open,
-        [b')' | b']'] => Token::Close,
-        [b','] if last == Token::Constant => Token::ListComma,
-        [b','] => Token::Comma,
-        [b'.' | b':'] => Token::Joiner,
-        [b'a'..=b'z' | b'A'..=b'Z' | b'_' | b'"' | 0x80.., ..] => match last {
-            _ if is(&["IS", "NOT"]) => Token::Predicate,
-            Token::Predicate | Token::Word => Token::Word,
-            _ if is(&["NULL", "TRUE", "FALSE"]) => Token::Constant,
-            _ => Token::Word,
+fn classify(lexeme: &Lexeme<'_>, last: Class) -> Class {
+    match lexeme.token {
+        Token::Number
+        | Token::String
+        | Token::BinaryString
+        | Token::Placeholder
+        | Token::Unterminated => Class::Constant,
+        Token::LParen | Token::LBracket => Class::Open,
+        Token::RParen | Token::RBracket => Class::Close,
+        Token::Comma if last == Class::Constant => Class::ListComma,
+        Token::Comma => Class::Comma,
+        Token::Period | Token::Colon | Token::Cast => Class::Joiner,
+        Token::Word => match last {
+            _ if lexeme.is_any(&["IS", "NOT"]) => Class::Predicate,
+            Class::Predicate | Class::Word => Class::Word,
+            _ if lexeme.is_any(&["NULL", "TRUE", "FALSE"]) => Class::Constant,
+            _ => Class::Word,
         },
-        _ => Token::Operator,
+        _ => Class::Operator,
     }
 }
 
 /// A fingerprint under construction.
 struct Output {
     text: String,
-    last: Token,
+    last: Class,
     /// The offsets of the open parentheses.
     groups: Vec<usize>,
 }
 
 impl Output {
-    fn push(&mut self, token: &str, kind: Token, is_adjacent: bool) {
+    fn push(&mut self, token: &str, kind: Class, is_adjacent: bool) {
         let last = std::mem::replace(&mut self.last, kind);
-        if (last, kind) == (Token::ListComma, Token::Constant) {
+        if (last, kind) == (Class::ListComma, Class::Constant) {
             self.text.pop();
             if !self.text.ends_with(MORE) {
                 self.text.push_str(MORE);
@@ -96,15 +93,15 @@ impl Output {
             return;
         }
         let is_joined = match (last, kind) {
-            (Token::Open | Token::Joiner, _) => true,
-            (_, Token::Close | Token::Comma | Token::ListComma | Token::Joiner) => true,
-            (Token::Word, Token::Open) | (Token::Operator, Token::Operator) => is_adjacent,
+            (Class::Open | Class::Joiner, _) => true,
+            (_, Class::Close | Class::Comma | Class::ListComma | Class::Joiner) => true,
+            (Class::Word, Class::Open) | (Class::Operator, Class::Operator) => is_adjacent,
             _ => false,
         };
         self.text.extend((!is_joined).then_some(' '));
-        self.groups.extend((kind == Token::Open).then_some(self.text.len()));
-        self.text.push_str(if kind == Token::Constant { "_" } else { token });
-        if kind == Token::Close {
+        self.groups.extend((kind == Class::Open).then_some(self.text.len()));
+        self.text.push_str(if kind == Class::Constant { "_" } else { token });
+        if kind == Class::Close {
             self.merge_repeated_group();
         }
     }

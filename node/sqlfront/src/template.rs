@@ -8,7 +8,7 @@
 
 use std::fmt::Write as _;
 
-use crate::parser::scanner::token_ranges;
+use crate::lexer::{Lexeme, Token, lex};
 
 /// A statement whose integer literals were replaced by parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,15 +19,7 @@ pub struct Template {
     pub numbers: Vec<i64>,
 }
 
-fn is_among(token: &str, words: &[&str]) -> bool {
-    words.iter().any(|word| token.eq_ignore_ascii_case(word))
-}
-
-fn has_show(text: &str) -> bool {
-    token_ranges(text).filter_map(|at| text.get(at)).any(|token| is_among(token, &["SHOW"]))
-}
-
-/// The scanner's state after the tokens so far. Only a number that is compared with a column is
+/// The state after the tokens so far. Only a number that is compared with a column is
 /// replaced. Elsewhere it may be a column number or a precision, and a constant `1 = 0` saves a
 /// scan.
 #[derive(Clone, Copy)]
@@ -43,15 +35,13 @@ enum ScanState {
 }
 
 impl ScanState {
-    fn next(self, token: &str) -> Self {
+    fn next(self, lexeme: &Lexeme<'_>) -> Self {
         match self {
-            Self::Name | Self::Comparison if is_among(token, &["=", "<", ">"]) => Self::Comparison,
-            Self::Name if is_among(token, &["BETWEEN"]) => Self::Between,
+            Self::Name if lexeme.is_any(&["=", "<", ">", "<=", ">=", "<>"]) => Self::Comparison,
+            Self::Name if lexeme.is("BETWEEN") => Self::Between,
             Self::Between => Self::LowerBound,
-            Self::LowerBound if is_among(token, &["AND"]) => Self::Comparison,
-            _ if token.starts_with(|it: char| it.is_alphabetic() || matches!(it, '_' | '"')) => {
-                Self::Name
-            }
+            Self::LowerBound if lexeme.is("AND") => Self::Comparison,
+            _ if lexeme.token == Token::Word => Self::Name,
             _ => Self::Other,
         }
     }
@@ -62,31 +52,34 @@ impl Template {
     /// WHERE.
     #[must_use]
     pub fn of(text: &str) -> Option<Self> {
-        // Only escapes and dollar quotes can make the scanner take part of a string for a number.
-        // A statement with a template is listed as it was sent, and `[SHOW ...]` may have secrets.
-        if text.contains(['\\', '$']) || text.contains('[') && has_show(text) {
-            return None;
-        }
-        let mut token_ranges = token_ranges(text).peekable();
-        if !is_among(text.get(token_ranges.next()?)?, &["SELECT", "UPDATE", "DELETE"]) {
+        let mut lexemes = lex(text).peekable();
+        if !lexemes.next()?.is_any(&["SELECT", "UPDATE", "DELETE"]) {
             return None;
         }
         let mut template = Self { text: String::new(), numbers: Vec::new() };
         let (mut copied, mut is_condition, mut state) = (0, false, ScanState::Other);
-        while let Some(at) = token_ranges.next() {
-            let token = text.get(at.clone())?;
-            is_condition |= is_among(token, &["WHERE"]);
+        while let Some(lexeme) = lexemes.next() {
+            // A statement with a template is listed as it was sent, and SHOW may have secrets.
+            if lexeme.token == Token::Placeholder
+                || lexeme.token == Token::LBracket && lexemes.peek()?.is("SHOW")
+            {
+                return None;
+            }
+            is_condition |= lexeme.is("WHERE");
             let is_operand =
                 is_condition && matches!(state, ScanState::Comparison | ScanState::Between);
-            state = state.next(token);
-            let Some(number) = token.parse().ok().filter(|_| is_operand) else { continue };
-            let next = token_ranges.peek().and_then(|next| text.as_bytes().get(next.start));
-            if next.is_none_or(|next| next.is_ascii_alphabetic() || b";),".contains(next)) {
+            state = state.next(&lexeme);
+            let Some(number) = lexeme.text.parse().ok().filter(|_| is_operand) else { continue };
+            let is_whole = lexemes.peek().is_none_or(|next| match next.token {
+                Token::Word => next.start > lexeme.end(),
+                other => matches!(other, Token::Semicolon | Token::RParen | Token::Comma),
+            });
+            if is_whole {
                 template.numbers.push(number);
-                let kept = text.get(copied..at.start)?;
+                let kept = text.get(copied..lexeme.start)?;
                 // The space keeps the placeholder from joining the previous word.
                 write!(template.text, "{kept} ${}", template.numbers.len()).ok()?;
-                copied = at.end;
+                copied = lexeme.end();
             }
         }
         template.text.push_str(text.get(copied..)?);
@@ -114,7 +107,10 @@ mod tests {
             ("SELECT WHERE a = 1.5 OR a = 1. OR a = 1e3 OR a = 0x1 OR a = -1 OR a = 1_0", "none"),
             ("SELECT WHERE a = 1::int2 OR a = 1 + b OR a = 9223372036854775808", "none"),
             ("SELECT WHERE a = 1 AND b = $1", "none"),
-            ("SELECT WHERE a = 1 AND b = e'\\''", "none"),
+            (
+                "SELECT WHERE a = 1 AND b = e'\\' c = 2 d'",
+                "SELECT WHERE a =  $1 AND b = e'\\' c = 2 d' [1]",
+            ),
             ("EXPLAIN SELECT WHERE a = 1", "none"),
             ("SELECT a = 1 FROM t", "none"),
             ("SELECT FROM t WHERE 1 = 0 AND 2 BETWEEN 3 AND 4 AND f(a) = 5", "none"),

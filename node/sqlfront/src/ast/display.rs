@@ -11,7 +11,7 @@ use super::{
     QueryBody, Select, SelectItem, SetOp, Subscript, TableAlias, TableExpr, TypeModifiers,
     TypeName, UnaryOp, WindowSpec,
 };
-use crate::convert::{is_function_keyword, is_keyword, is_reserved};
+use crate::keywords::{is_function_keyword, is_keyword, is_reserved};
 
 impl Display for Ident {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {

@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter, Write as _};
 use super::display::Operand;
 use super::list::list;
 use super::{Expr, FunctionArgs, FunctionCall, Literal, WindowClause};
-use crate::convert::is_reserved;
+use crate::keywords::is_reserved;
 
 impl FunctionCall {
     /// Writes a call of EXTRACT or POSITION, which PostgreSQL refuses with a plain argument list.

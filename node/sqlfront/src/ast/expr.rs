@@ -289,6 +289,42 @@ pub enum BinaryOp {
 }
 
 impl BinaryOp {
+    /// Returns the operator with this symbol, if it has a variant of its own.
+    pub(crate) fn named(symbol: &str) -> Option<BinaryOp> {
+        Some(match symbol {
+            "=" | "==" => BinaryOp::Eq,
+            "<>" | "!=" => BinaryOp::NotEq,
+            "<" => BinaryOp::Lt,
+            "<=" => BinaryOp::LtEq,
+            ">" => BinaryOp::Gt,
+            ">=" => BinaryOp::GtEq,
+            "+" => BinaryOp::Plus,
+            "-" => BinaryOp::Minus,
+            "*" => BinaryOp::Multiply,
+            "/" => BinaryOp::Divide,
+            "%" => BinaryOp::Modulo,
+            "^" => BinaryOp::Power,
+            "||" => BinaryOp::Concat,
+            "&" => BinaryOp::BitAnd,
+            "|" => BinaryOp::BitOr,
+            "#" => BinaryOp::BitXor,
+            "<<" => BinaryOp::ShiftLeft,
+            ">>" => BinaryOp::ShiftRight,
+            "~" => BinaryOp::RegexMatch,
+            "~*" => BinaryOp::RegexIMatch,
+            "!~" => BinaryOp::RegexNotMatch,
+            "!~*" => BinaryOp::RegexNotIMatch,
+            "->" => BinaryOp::JsonGet,
+            "->>" => BinaryOp::JsonGetText,
+            "#>" => BinaryOp::JsonGetPath,
+            "#>>" => BinaryOp::JsonGetPathText,
+            "@>" => BinaryOp::Contains,
+            "<@" => BinaryOp::ContainedBy,
+            "&&" => BinaryOp::Overlaps,
+            _ => return None,
+        })
+    }
+
     /// Returns the operator as SQL spells it.
     pub fn as_str(&self) -> &str {
         match self {

@@ -1,14 +1,14 @@
 //! The syntax tree that the parser passes to the analyzer.
 //!
-//! It exposes no type of the parsing library. Unquoted names are folded to lower case. Equivalent
-//! spellings (`::`, `CAST` and typed literals; `SUBSTRING(a FROM b)` and `substring(a, b)`) become
-//! the same node. An unimplemented statement is [`Statement::Unsupported`], with the feature's
-//! name. Names are not resolved, and expressions are not typed.
+//! Unquoted names are folded to lower case. Equivalent spellings (`::`, `CAST` and typed literals;
+//! `SUBSTRING(a FROM b)` and `substring(a, b)`) become the same node. An unimplemented statement is
+//! [`Statement::Unsupported`], with the feature's name. Names are not resolved, and expressions are
+//! not typed.
 //!
 //! Invariants:
 //! 1. [`Pos`] counts characters from 1 in the whole submitted string, as the `P` field of an error
 //!    requires. 0 means unknown.
-//! 2. The tree's depth is limited by [`crate::MAX_DEPTH`], and chains of `AND` and of `OR` are
+//! 2. The tree's height is at most twice [`crate::MAX_DEPTH`], and chains of `AND` and of `OR` are
 //!    balanced, so recursive passes are safe on an ordinary thread stack.
 //! 3. `Display` of an expression is SQL that parses to the same expression.
 

@@ -12,3 +12,9 @@ pub struct Unsupported {
     /// The position in the source text.
     pub pos: Pos,
 }
+
+impl Unsupported {
+    pub(crate) fn new(feature: &str, pos: Pos) -> Self {
+        Self { feature: feature.to_owned(), hint: None, pos }
+    }
+}

@@ -1,21 +1,17 @@
 //! Parsing of CANCEL, PAUSE and RESUME, and of the supported forms of ALTER TABLE, INDEX, RANGE,
 //! DATABASE and PARTITION.
 
-use sqlparser::tokenizer::TokenWithSpan;
-
 use super::cursor::Cursor;
 use super::rename::rename;
 use super::{
-    alter_table, grant, partition, policy, prepass, role, schemas, sequence, session, unsupported,
+    alter_table, grant, partition, policy, role, schemas, sequence, session, unsupported,
     user_type, view, zone,
 };
 use crate::ast::{
     AlteredKind, Cancel, CancelIds, CancelKind, ControlJobs, Expr, JobCommand, Pos, Query,
     RangeIds, Relocate, Repartition, Scatter, SplitAt, Statement, UnsplitAt, Unsupported,
 };
-use crate::convert::Result;
-use crate::error::ParseError;
-use crate::source::is_word;
+use crate::error::{ParseError, Result};
 
 /// Parses an ALTER statement.
 pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
@@ -104,7 +100,7 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         return Ok(Statement::UnsplitAt(UnsplitAt { of, rows: None, pos: start }));
     }
     if cursor.eat_words(&["UNSPLIT", "AT"]) {
-        let rows = Some(rows(cursor)?);
+        let rows = Some(cursor.top_query()?);
         return Ok(Statement::UnsplitAt(UnsplitAt { of, rows, pos: start }));
     }
     if cursor.eat_words(&["SET", "LOCALITY"]) {
@@ -121,7 +117,7 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         };
         return Ok(Statement::Scatter(Box::new(Scatter { of, bounds, pos: start })));
     }
-    if cursor.peek_word().as_deref() == Some("PARTITION") {
+    if cursor.at_word("PARTITION") {
         let partition_by = partition::partition_by(cursor)?;
         return Ok(Statement::Repartition(Box::new(Repartition { of, if_exists, partition_by })));
     }
@@ -168,7 +164,7 @@ fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         Some(one) => RangeIds::One(one),
         None => {
             cursor.expect_word("FOR")?;
-            RangeIds::Query(rows(cursor)?)
+            RangeIds::Query(cursor.top_query()?)
         }
     };
     Ok(Statement::Relocate(Relocate { from, to, ranges, pos: start }))
@@ -187,7 +183,8 @@ pub(super) fn cancel(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.next();
     let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
     let pos = cursor.pos();
-    let ids = if many { CancelIds::Query(rows(cursor)?) } else { CancelIds::One(cursor.expr()?) };
+    let ids =
+        if many { CancelIds::Query(cursor.top_query()?) } else { CancelIds::One(cursor.expr()?) };
     Ok(Statement::Cancel(Cancel { kind, if_exists, ids, pos }))
 }
 
@@ -205,47 +202,15 @@ pub(super) fn control_jobs(cursor: &mut Cursor<'_>, command: JobCommand) -> Resu
     if many && cursor.eat_word("FOR") {
         return Err(ParseError::unsupported(format!("{verb} JOBS FOR SCHEDULES"), pos));
     }
-    let ids = if many {
-        CancelIds::Query(rows(cursor)?)
-    } else {
-        CancelIds::One(prepass::expression(cursor)?)
-    };
+    let ids =
+        if many { CancelIds::Query(cursor.top_query()?) } else { CancelIds::One(cursor.expr()?) };
     if command == JobCommand::Pause && cursor.eat_words(&["WITH", "REASON"]) {
         return Err(ParseError::unsupported("PAUSE JOB ... WITH REASON", start));
     }
     Ok(Statement::ControlJobs(ControlJobs { command, ids, pos }))
 }
 
-/// Parses the remaining tokens as a query.
-pub(super) fn rows(cursor: &mut Cursor<'_>) -> Result<Box<Query>> {
-    let starts =
-        matches!(cursor.peek_word().as_deref(), Some("SELECT" | "VALUES" | "WITH" | "TABLE"));
-    if !starts && !cursor.at_open_paren() {
-        return cursor.syntax_here();
-    }
-    match prepass::delegate(cursor)? {
-        Statement::Query(query) => Ok(query),
-        _ => cursor.syntax_here(),
-    }
-}
-
 fn rows_with_expiration(cursor: &mut Cursor<'_>) -> Result<(Box<Query>, Option<Expr>)> {
-    let tokens = cursor.take_rest();
-    let Some(at) = expiration(&tokens) else {
-        cursor.replace(tokens);
-        return Ok((rows(cursor)?, None));
-    };
-    let (query, expiration) = tokens.split_at(at);
-    cursor.replace(query.to_vec());
-    let query = rows(cursor)?;
-    cursor.replace(expiration.get(2..).unwrap_or_default().to_vec());
-    Ok((query, Some(cursor.expr()?)))
-}
-
-/// Returns the token index of `WITH EXPIRATION`.
-fn expiration(tokens: &[TokenWithSpan]) -> Option<usize> {
-    tokens.windows(2).rposition(|pair| match pair {
-        [with, word] => is_word(&with.token, "WITH") && is_word(&word.token, "EXPIRATION"),
-        _ => false,
-    })
+    let query = cursor.top_query()?;
+    Ok((query, cursor.eat_words(&["WITH", "EXPIRATION"]).then(|| cursor.expr()).transpose()?))
 }

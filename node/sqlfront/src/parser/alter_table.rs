@@ -1,16 +1,13 @@
 //! Parsing of the actions of ALTER TABLE and ALTER INDEX.
 
-use sqlparser::parser::Parser;
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use super::{column, constraint, index, policy, sequence};
 use crate::ast::{
     AddPrimaryKey, AlterRelation, AlterTable, AlterTableAction, AlteredKind, ColumnChange,
     ConstraintTiming, ObjectName, RelationChange, Statement, TableConstraint, TableOrIndex,
 };
-use crate::convert::Result;
-use crate::error::ParseError;
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// The actions that only tune PostgreSQL's storage, and have no operand.
 const STORAGE_ACTIONS: [&[&str]; 7] = [
@@ -154,7 +151,7 @@ fn unsupported_action<T>(cursor: &mut Cursor<'_>, kind: AlteredKind) -> Result<T
 
 /// Parses the column or constraint after `ADD`.
 fn add(cursor: &mut Cursor<'_>) -> Result<AlterTableAction> {
-    let is_named = cursor.peek_word().as_deref() == Some("CONSTRAINT");
+    let is_named = cursor.at_word("CONSTRAINT");
     let word = |offset: usize| cursor.peek_nth_word(offset + if is_named { 2 } else { 0 });
     let words = [0, 1, 2].map(|offset| word(offset).unwrap_or_default());
     match words.each_ref().map(String::as_str) {
@@ -189,8 +186,7 @@ fn add(cursor: &mut Cursor<'_>) -> Result<AlterTableAction> {
 fn column_change(cursor: &mut Cursor<'_>) -> Result<ColumnChange> {
     let pos = cursor.pos();
     Ok(if cursor.eat_word("TYPE") || cursor.eat_words(&["SET", "DATA", "TYPE"]) {
-        let ty = cursor.library(Parser::parse_data_type)?;
-        let ty = cursor.converter.type_name(ty)?;
+        let ty = cursor.type_name()?;
         let collation = if cursor.eat_word("COLLATE") { Some(cursor.object_name()?) } else { None };
         let using = if cursor.eat_word("USING") { Some(cursor.expr()?) } else { None };
         ColumnChange::Type { ty, collation, using }
@@ -247,7 +243,7 @@ fn table_storage(cursor: &mut Cursor<'_>) -> Result<Option<String>> {
 /// Parses `SET (name = value, ...)` or `RESET (name, ...)`, if one is next. The values are dropped.
 fn parameters(cursor: &mut Cursor<'_>) -> Result<Option<String>> {
     let verb = cursor.peek_word().filter(|it| it == "SET" || it == "RESET");
-    let has_list = *cursor.peek_nth(1) == Token::LParen;
+    let has_list = cursor.peek_nth(1) == Token::LParen;
     let Some(verb) = verb.filter(|_| has_list) else { return Ok(None) };
     cursor.next();
     let names = index::storage_parameters(cursor)?;

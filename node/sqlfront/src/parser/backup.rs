@@ -1,19 +1,16 @@
 //! Parsing of BACKUP and RESTORE, and of the statements on external connections and schedules.
 
-use sqlparser::tokenizer::Token;
-
 use super::backup_argument::{
     KnownOptions, PASSPHRASE, argument, chain, collection, name, options, options_with_names,
     plain, required_chain, with_options,
 };
 use super::cursor::Cursor;
-use super::{alter, prepass};
 use crate::ast::{
     Argument, Backup, BackupOptions, BackupStatement, BackupTargets, CancelIds, CreateSchedule,
     Expr, FullBackup, Restore, ScheduleChange, ScheduleCommand, Statement, TablePattern,
 };
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 const BACKUP_OPTIONS: KnownOptions = KnownOptions {
     flags: &["detached", "revision_history", "take_over"],
@@ -158,11 +155,11 @@ fn targets(cursor: &mut Cursor<'_>, ends: &[&str]) -> Result<BackupTargets> {
 fn table_pattern(cursor: &mut Cursor<'_>) -> Result<TablePattern> {
     let mut parts = Vec::new();
     loop {
-        if cursor.eat(&Token::Mul) {
+        if cursor.eat(Token::Star) {
             return Ok(TablePattern { parts, is_wildcard: true });
         }
         parts.push(if parts.is_empty() { cursor.ident()? } else { cursor.any_ident()? });
-        if parts.len() == 3 || !cursor.eat(&Token::Period) {
+        if parts.len() == 3 || !cursor.eat(Token::Period) {
             return Ok(TablePattern { parts, is_wildcard: false });
         }
     }
@@ -205,7 +202,7 @@ fn create_schedule(cursor: &mut Cursor<'_>) -> Result<CreateSchedule> {
     let backup = backup(cursor)?;
     if backup.chain.is_some() || backup.as_of.is_some() {
         let message = "a schedule chooses the subdirectory and the time of each backup itself";
-        return Err(ParseError::new(ParseErrorKind::Syntax, message, pos));
+        return Err(ParseError::syntax(message, pos));
     }
     cursor.expect_word("RECURRING")?;
     let recurring = argument(cursor, plain)?;
@@ -271,10 +268,10 @@ fn control_schedules(cursor: &mut Cursor<'_>) -> Result<BackupStatement> {
     };
     cursor.next();
     let ids = if cursor.eat_word("SCHEDULES") {
-        CancelIds::Query(alter::rows(cursor)?)
+        CancelIds::Query(cursor.top_query()?)
     } else {
         cursor.expect_word("SCHEDULE")?;
-        CancelIds::One(prepass::expression(cursor)?)
+        CancelIds::One(cursor.expr()?)
     };
     Ok(BackupStatement::ControlSchedules(command, ids))
 }

@@ -1,11 +1,9 @@
 //! Parsing of the arguments and options of the statements on backups, and of their SHOW statements.
 
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
-use crate::ast::{Argument, BackupOptions, ChainName, CollectionUris, Expr, Pos, ShowBackup};
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
+use crate::ast::{Argument, BackupOptions, ChainName, CollectionUris, Pos, ShowBackup};
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// The options that a statement takes.
 pub(super) struct KnownOptions {
@@ -32,21 +30,10 @@ pub(super) fn argument(
     kind: fn(String, Pos) -> Argument,
 ) -> Result<Argument> {
     let pos = cursor.pos();
-    let text = match cursor.peek_nth(0) {
-        Token::SingleQuotedString(text) => text.clone(),
-        Token::DollarQuotedString(text) => text.value.clone(),
-        Token::Placeholder(text) => {
-            let text = text.clone();
-            let Expr::Placeholder(number, _) = cursor.converter.placeholder(&text, pos)? else {
-                return cursor.syntax_here();
-            };
-            cursor.next();
-            return Ok(Argument::Placeholder(number, pos));
-        }
-        _ => return cursor.syntax_here(),
-    };
-    cursor.next();
-    Ok(kind(text, pos))
+    if cursor.at(Token::Placeholder) {
+        return Ok(Argument::Placeholder(cursor.placeholder()?, pos));
+    }
+    Ok(kind(cursor.string()?, pos))
 }
 
 /// Parses a name, a string or a parameter.
@@ -65,7 +52,8 @@ pub(super) fn plain(text: String, pos: Pos) -> Argument {
 /// Parses `'uri'` or `('uri', ...)`.
 pub(super) fn collection(cursor: &mut Cursor<'_>) -> Result<CollectionUris> {
     let uri = |cursor: &mut Cursor<'_>| argument(cursor, Argument::Uri);
-    let uris = if cursor.at_open_paren() { cursor.parenthesized(uri)? } else { vec![uri(cursor)?] };
+    let uris =
+        if cursor.at(Token::LParen) { cursor.parenthesized(uri)? } else { vec![uri(cursor)?] };
     Ok(CollectionUris(uris))
 }
 
@@ -87,7 +75,7 @@ pub(super) fn required_chain(cursor: &mut Cursor<'_>) -> Result<ChainName> {
     let pos = cursor.pos();
     chain(cursor)?.ok_or_else(|| {
         let message = "expected LATEST IN or a subdirectory and IN before the collection";
-        ParseError::new(ParseErrorKind::Syntax, message, pos)
+        ParseError::syntax(message, pos)
     })
 }
 
@@ -96,7 +84,7 @@ pub(super) fn with_options(cursor: &mut Cursor<'_>, known: &KnownOptions) -> Res
     if !cursor.eat_word("WITH") {
         return Ok(BackupOptions::default());
     }
-    if cursor.eat_word("OPTIONS") && !cursor.at_open_paren() {
+    if cursor.eat_word("OPTIONS") && !cursor.at(Token::LParen) {
         return cursor.syntax_here();
     }
     options(cursor, known)
@@ -112,7 +100,7 @@ pub(super) fn options_with_names(
     cursor: &mut Cursor<'_>,
     known: &KnownOptions,
 ) -> Result<(BackupOptions, Vec<&'static str>)> {
-    let is_enclosed = cursor.eat(&Token::LParen);
+    let is_enclosed = cursor.eat(Token::LParen);
     let (mut options, mut seen) = (BackupOptions::default(), Vec::new());
     loop {
         let (pos, word) = (cursor.pos(), cursor.peek_word().unwrap_or_default());
@@ -125,34 +113,34 @@ pub(super) fn options_with_names(
         let Some(name) = find(known.flags).or_else(|| find(known.values)) else {
             let hint =
                 format!("The options are {}.", [known.flags, known.values].concat().join(", "));
-            let error = ParseError::new(ParseErrorKind::Syntax, "unknown option", pos);
+            let error = ParseError::syntax("unknown option", pos);
             return Err(ParseError { hint: Some(hint), ..error });
         };
         if seen.contains(&name) {
             let message = format!("the option {name} is given more than once");
-            return Err(ParseError::new(ParseErrorKind::Syntax, message, pos));
+            return Err(ParseError::syntax(message, pos));
         }
         seen.push(name);
         cursor.next();
         if known.values.contains(&name) {
-            if !cursor.eat_equals() {
+            if !cursor.eat(Token::Eq) {
                 return cursor.syntax_here();
             }
             let kind = if name == PASSPHRASE { Argument::Secret } else { plain };
             options.0.push((name, Some(argument(cursor, kind)?)));
-        } else if !cursor.eat_equals() || cursor.eat_word("TRUE") {
+        } else if !cursor.eat(Token::Eq) || cursor.eat_word("TRUE") {
             options.0.push((name, None));
         } else {
             cursor.expect_word("FALSE")?;
         }
         // In ALTER BACKUP SCHEDULE, a comma also precedes the next clause.
         let is_clause = matches!(cursor.peek_nth_word(1).as_deref(), Some("SET" | "EXECUTE"));
-        if is_clause || !cursor.eat_comma() {
+        if is_clause || !cursor.eat(Token::Comma) {
             break;
         }
     }
     if is_enclosed {
-        cursor.expect_close_paren()?;
+        cursor.expect(Token::RParen)?;
     }
     Ok((options, seen))
 }
@@ -194,7 +182,7 @@ pub(super) fn show(cursor: &mut Cursor<'_>) -> Result<Option<ShowBackup>> {
 }
 
 fn schedule_id(cursor: &mut Cursor<'_>) -> Result<i64> {
-    if matches!(cursor.peek_nth(0), Token::Placeholder(_) | Token::LParen) {
+    if matches!(cursor.peek_nth(0), Token::Placeholder | Token::LParen) {
         return Err(ParseError::unsupported(
             "SHOW of a schedule whose ID is no number",
             cursor.pos(),

@@ -1,37 +1,40 @@
 //! Parsing of the column definitions of CREATE TABLE.
 
-use sqlparser::parser::Parser;
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use super::{constraint, sequence};
-use crate::ast::{ColumnDef, Pos};
-use crate::convert::{Result, unsupported_feature};
-use crate::error::ParseError;
+use crate::ast::{ColumnDef, Pos, TableConstraint, Unsupported};
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
+
+const NULL_CONFLICT: &str = "conflicting NULL/NOT NULL declarations";
 
 /// Parses a column's name, type and options.
 pub(super) fn column(cursor: &mut Cursor<'_>) -> Result<ColumnDef> {
-    if !cursor.at_name() {
-        return cursor.syntax_here();
-    }
-    let name = cursor.library(Parser::parse_identifier)?;
-    if matches!(cursor.peek_nth(0), Token::Comma | Token::RParen | Token::EOF) {
-        return cursor.syntax_here();
-    }
-    let ty = cursor.library(Parser::parse_data_type)?;
-    let mut column = cursor.converter.column_start(name, ty)?;
+    let mut column = ColumnDef {
+        name: cursor.ident()?,
+        ty: cursor.type_name()?,
+        nullable: None,
+        default: None,
+        primary_key: None,
+        collation: None,
+        constraints: Vec::new(),
+        identity: None,
+        generated: None,
+        hidden: false,
+        unsupported: Vec::new(),
+    };
     loop {
         let pos = cursor.pos();
         let name = if cursor.eat_word("CONSTRAINT") { Some(cursor.ident()?) } else { None };
         if let Some(parsed) =
             constraint::column_constraint(cursor, name.clone(), &column.name, pos)?
         {
-            cursor.converter.column_constraint(&mut column, parsed, pos)?;
+            add_constraint(&mut column, parsed, pos)?;
         } else if !option(cursor, &mut column, pos)? {
             if name.is_some() {
                 return cursor.syntax_here();
             }
-            cursor.converter.column_end(&column)?;
+            check_generation(&column)?;
             return Ok(column);
         }
     }
@@ -58,15 +61,23 @@ fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, pos: Pos) -> Result<b
             return Err(ParseError::unsupported("column families", pos));
         }
     }
-    // The library would accept these options of other dialects.
-    if matches!(cursor.peek_word().as_deref(), Some("COMMENT" | "AUTO_INCREMENT" | "AUTOINCREMENT"))
-    {
-        return cursor.syntax_here();
+    if let Some(nullable) = cursor.eat_choice(&[(&["NULL"], true), (&["NOT", "NULL"], false)]) {
+        if column.nullable.replace(nullable) == Some(!nullable) {
+            return Err(conflict(column, NULL_CONFLICT, pos));
+        }
+    } else if cursor.eat_word("DEFAULT") {
+        if column.default.replace(cursor.column_default()?).is_some() {
+            return Err(conflict(column, "multiple default values specified", pos));
+        }
+    } else if cursor.eat_word("COLLATE") {
+        column.collation = Some(cursor.any_object_name()?);
+    } else if cursor.eat_words(&["ON", "UPDATE"]) {
+        cursor.column_default()?;
+        column.unsupported.push(Unsupported::new("ON UPDATE expressions", pos));
+    } else {
+        // SQLite's `PRIMARY KEY ASC` is accepted, and its direction has no effect.
+        return Ok(cursor.eat_any_word(&["ASC", "DESC"]));
     }
-    let Some(option) = cursor.library(Parser::parse_optional_column_option)? else {
-        return Ok(false);
-    };
-    cursor.converter.column_option(column, option, pos)?;
     Ok(true)
 }
 
@@ -74,23 +85,61 @@ fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, pos: Pos) -> Result<b
 fn generated(cursor: &mut Cursor<'_>, column: &mut ColumnDef, pos: Pos) -> Result<()> {
     let always = sequence::is_always(cursor)?;
     cursor.expect_word("AS")?;
-    if always && cursor.at_open_paren() {
+    if always && cursor.at(Token::LParen) {
         return computed(cursor, column, pos);
     }
     cursor.expect_word("IDENTITY")?;
     let identity = sequence::identity(cursor, always, pos)?;
-    cursor.converter.column_identity(column, identity)
+    match column.identity.replace(identity) {
+        Some(_) => Err(conflict(column, "multiple identity specifications", pos)),
+        None => Ok(()),
+    }
 }
 
 /// Parses `(expr) STORED | VIRTUAL`.
 fn computed(cursor: &mut Cursor<'_>, column: &mut ColumnDef, pos: Pos) -> Result<()> {
-    cursor.expect_open_paren()?;
+    cursor.expect(Token::LParen)?;
     let expr = cursor.expr()?;
-    cursor.expect_close_paren()?;
+    cursor.expect(Token::RParen)?;
     if cursor.eat_word("STORED") {
-        return cursor.converter.column_generated(column, expr, pos);
+        return match column.generated.replace(expr) {
+            Some(_) => Err(conflict(column, "multiple generation clauses specified", pos)),
+            None => Ok(()),
+        };
     }
     cursor.expect_word("VIRTUAL")?;
-    column.unsupported.push(unsupported_feature("virtual computed columns", pos));
+    column.unsupported.push(Unsupported::new("virtual computed columns", pos));
     Ok(())
+}
+
+fn add_constraint(column: &mut ColumnDef, constraint: TableConstraint, pos: Pos) -> Result<()> {
+    match constraint {
+        TableConstraint::PrimaryKey { .. } if column.primary_key.is_some() => {
+            return Err(conflict(column, "multiple primary keys specified", pos));
+        }
+        TableConstraint::PrimaryKey { name, .. } => column.primary_key = Some(name),
+        other => column.constraints.push(other),
+    }
+    Ok(())
+}
+
+/// Rejects the options that contradict an identity or a generation expression, whether they come
+/// before or after it.
+fn check_generation(column: &ColumnDef) -> Result<()> {
+    let (what, pos) = match (&column.generated, &column.identity, &column.default) {
+        (Some(expr), _, Some(_)) => {
+            ("both default and generation expression specified", expr.pos())
+        }
+        (Some(expr), Some(_), _) => {
+            ("both identity and generation expression specified", expr.pos())
+        }
+        (_, Some(identity), Some(_)) => ("both default and identity specified", identity.pos),
+        (_, Some(identity), _) if column.nullable == Some(true) => (NULL_CONFLICT, identity.pos),
+        _ => return Ok(()),
+    };
+    Err(conflict(column, what, pos))
+}
+
+fn conflict(column: &ColumnDef, what: &str, pos: Pos) -> ParseError {
+    ParseError::syntax(format!("{what} for column \"{}\"", column.name.value), pos)
 }

@@ -1,11 +1,9 @@
 //! Parsing of COMMENT ON.
 
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use crate::ast::{Comment, CommentObject, Expr, Literal, ObjectName, Statement};
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// The first keywords of the other kinds of object that PostgreSQL can comment on.
 const OTHER_KINDS: &str = "ACCESS AGGREGATE CAST COLLATION CONVERSION DOMAIN EVENT FOREIGN \
@@ -22,7 +20,7 @@ pub(super) fn comment(cursor: &mut Cursor<'_>) -> Result<Statement> {
         Expr::Literal(Literal::String(text), _) => Some(text),
         other => {
             let message = "a comment must be a string constant or NULL";
-            return Err(ParseError::new(ParseErrorKind::Syntax, message, other.pos()));
+            return Err(ParseError::syntax(message, other.pos()));
         }
     };
     Ok(Statement::Comment(Box::new(Comment { object, text })))
@@ -56,12 +54,12 @@ fn object(cursor: &mut Cursor<'_>) -> Result<CommentObject> {
 
 fn column(cursor: &mut Cursor<'_>) -> Result<CommentObject> {
     let (mut parts, mut column) = (Vec::new(), cursor.ident()?);
-    while parts.len() < 3 && cursor.eat(&Token::Period) {
+    while parts.len() < 3 && cursor.eat(Token::Period) {
         parts.push(std::mem::replace(&mut column, cursor.any_ident()?));
     }
     if parts.is_empty() {
         let message = "column name must be qualified";
-        return Err(ParseError::new(ParseErrorKind::Syntax, message, column.pos));
+        return Err(ParseError::syntax(message, column.pos));
     }
     Ok(CommentObject::Column { table: ObjectName { parts }, column })
 }

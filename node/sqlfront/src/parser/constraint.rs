@@ -6,8 +6,8 @@ use crate::ast::{
     ColumnRef, ConstraintTiming, Expr, ForeignKey, Ident, IndexColumn, IndexDef, IndexKind, Pos,
     ReferentialAction, TableConstraint,
 };
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// Parses a table constraint from `[CONSTRAINT name]` on, in CREATE TABLE or after ALTER TABLE ADD.
 /// Also returns whether it is marked `NOT VALID`.
@@ -102,7 +102,7 @@ pub(super) fn primary_key(
         index::definition(cursor, name, IndexKind::UniqueConstraint, pos)?;
     if let Some(class) = columns.iter().find_map(|column| column.operator_class.as_ref()) {
         let message = format!("syntax error at or near \"{}\"", class.value);
-        return Err(ParseError::new(ParseErrorKind::Syntax, message, class.pos));
+        return Err(ParseError::syntax(message, class.pos));
     }
     if let Some(column) = stored.first() {
         return Err(ParseError::unsupported("primary keys that store columns", column.pos));
@@ -133,9 +133,9 @@ fn unique(cursor: &mut Cursor<'_>, name: Option<Ident>, pos: Pos) -> Result<Inde
 }
 
 fn check(cursor: &mut Cursor<'_>, name: Option<Ident>, pos: Pos) -> Result<TableConstraint> {
-    cursor.expect_open_paren()?;
+    cursor.expect(Token::LParen)?;
     let expr = cursor.expr()?;
-    cursor.expect_close_paren()?;
+    cursor.expect(Token::RParen)?;
     Ok(TableConstraint::Check { name, expr, pos })
 }
 
@@ -147,7 +147,7 @@ fn references(
     pos: Pos,
 ) -> Result<ForeignKey> {
     let table = cursor.object_name()?;
-    let referenced = if cursor.at_open_paren() { cursor.paren_idents()? } else { Vec::new() };
+    let referenced = if cursor.at(Token::LParen) { cursor.paren_idents()? } else { Vec::new() };
     let (mut match_full, mut on_delete, mut on_update) = (None, None, None);
     loop {
         if match_full.is_none() && cursor.eat_word("MATCH") {
@@ -161,7 +161,7 @@ fn references(
         }
     }
     // The column parser would take a repeated ON UPDATE for an option of the column.
-    if cursor.peek_word().as_deref() == Some("ON") {
+    if cursor.at_word("ON") {
         return cursor.syntax_here();
     }
     Ok(ForeignKey {
@@ -206,7 +206,7 @@ fn referential_action(cursor: &mut Cursor<'_>) -> Result<ReferentialAction> {
         cursor.expect_word("DEFAULT")?;
         ReferentialAction::SetDefault
     };
-    if cursor.at_open_paren() {
+    if cursor.at(Token::LParen) {
         let feature = format!("{} with a column list", action.as_str());
         return Err(ParseError::unsupported(feature, cursor.pos()));
     }
@@ -247,13 +247,13 @@ fn parse_attributes(
         };
         if property.replace(value) == Some(!value) {
             let message = "conflicting constraint properties";
-            return Err(ParseError::new(ParseErrorKind::Syntax, message, pos));
+            return Err(ParseError::syntax(message, pos));
         }
     }
     let timing = match (deferrable, deferred) {
         (Some(false), Some(true)) => {
             let message = "constraint declared INITIALLY DEFERRED must be DEFERRABLE";
-            return Err(ParseError::new(ParseErrorKind::Syntax, message, start));
+            return Err(ParseError::syntax(message, start));
         }
         (_, Some(true)) => ConstraintTiming::InitiallyDeferred,
         (Some(true), _) => ConstraintTiming::InitiallyImmediate,

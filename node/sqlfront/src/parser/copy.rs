@@ -1,25 +1,23 @@
 //! Parsing of COPY.
 
-use sqlparser::tokenizer::{Token, TokenWithSpan};
-
 use super::cursor::Cursor;
 use crate::ast::{Copy, CopyFormat, CopyOptions, CopyTarget, Statement};
-use crate::convert::Result;
-use crate::error::ParseError;
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// Parses a COPY statement.
 pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let pos = cursor.pos();
     cursor.expect_word("COPY")?;
     // `COPY BINARY t` is the oldest syntax for the format, but `binary` may also be the table.
-    let binary = cursor.peek_word().as_deref() == Some("BINARY")
+    let binary = cursor.at_word("BINARY")
         && !matches!(cursor.peek_nth_word(1).as_deref(), None | Some("FROM" | "TO"))
         && cursor.eat_word("BINARY");
-    let target = if cursor.at_open_paren() {
+    let target = if cursor.at(Token::LParen) {
         CopyTarget::Query(query(cursor)?)
     } else {
         let table = cursor.object_name()?;
-        let columns = if cursor.at_open_paren() { cursor.paren_idents()? } else { Vec::new() };
+        let columns = if cursor.at(Token::LParen) { cursor.paren_idents()? } else { Vec::new() };
         CopyTarget::Table(table, columns)
     };
     let from = cursor.eat_word("FROM");
@@ -32,8 +30,8 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let end = if from { "STDIN" } else { "STDOUT" };
     if !cursor.eat_word(end) {
         return match cursor.peek_nth(0) {
-            Token::SingleQuotedString(_) => Err(server_file_error(cursor)),
-            _ if cursor.peek_word().as_deref() == Some("PROGRAM") => Err(server_file_error(cursor)),
+            Token::String => Err(server_file_error(cursor)),
+            _ if cursor.at_word("PROGRAM") => Err(server_file_error(cursor)),
             _ => cursor.syntax_here(),
         };
     }
@@ -42,7 +40,7 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
         options.format = CopyFormat::Binary;
     }
     let with = cursor.eat_word("WITH");
-    if cursor.at_open_paren() {
+    if cursor.at(Token::LParen) {
         option_list(cursor, &mut options)?;
     } else {
         let before = cursor.at_end();
@@ -51,7 +49,7 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
             return cursor.syntax_here();
         }
     }
-    if cursor.peek_word().as_deref() == Some("WHERE") {
+    if cursor.at_word("WHERE") {
         return Err(ParseError::unsupported("COPY ... WHERE", cursor.pos()));
     }
     Ok(Statement::Copy(Box::new(Copy { target, from, options, pos })))
@@ -67,16 +65,8 @@ fn server_file_error(cursor: &Cursor<'_>) -> ParseError {
 
 /// Parses the parenthesized query of a COPY.
 fn query(cursor: &mut Cursor<'_>) -> Result<Box<Statement>> {
-    let tokens = cursor.take_rest();
-    let Some(end) = closing_paren_index(&tokens) else {
-        cursor.replace(tokens);
-        cursor.expect_open_paren()?;
-        cursor.skip_rest();
-        return cursor.syntax_here();
-    };
-    cursor.replace(tokens.get(1..end).unwrap_or_default().to_vec());
     let pos = cursor.pos();
-    let query = Box::new(super::prepass::delegate(cursor)?);
+    let query = Box::new(Statement::from(cursor.in_parens(Cursor::data_statement)?));
     let returning = match query.as_ref() {
         Statement::Insert(insert) => Some(&insert.returning),
         Statement::Update(update) => Some(&update.returning),
@@ -86,27 +76,12 @@ fn query(cursor: &mut Cursor<'_>) -> Result<Box<Statement>> {
     if returning.is_some_and(Vec::is_empty) {
         return Err(ParseError::unsupported("COPY of a statement without RETURNING", pos));
     }
-    cursor.replace(tokens.get(end + 1..).unwrap_or_default().to_vec());
     Ok(query)
-}
-
-/// Returns the index of the parenthesis that closes the first token.
-fn closing_paren_index(tokens: &[TokenWithSpan]) -> Option<usize> {
-    let mut open = 0_usize;
-    for (at, token) in tokens.iter().enumerate() {
-        match token.token {
-            Token::LParen => open += 1,
-            Token::RParen if open == 1 => return Some(at),
-            Token::RParen => open = open.saturating_sub(1),
-            _ => {}
-        }
-    }
-    None
 }
 
 /// Parses `(FORMAT csv, HEADER true, ...)`.
 fn option_list(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()> {
-    cursor.expect_open_paren()?;
+    cursor.expect(Token::LParen)?;
     loop {
         let pos = cursor.pos();
         let Some(name) = cursor.peek_word() else { return cursor.syntax_here() };
@@ -133,11 +108,11 @@ fn option_list(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()>
             "ENCODING" => encoding(cursor)?,
             _ => return Err(ParseError::unsupported(format!("COPY option {name}"), pos)),
         }
-        if !cursor.eat_comma() {
+        if !cursor.eat(Token::Comma) {
             break;
         }
     }
-    cursor.expect_close_paren()
+    cursor.expect(Token::RParen)
 }
 
 /// Parses the value of a boolean option, which defaults to true.

@@ -1,15 +1,15 @@
 //! Parsing of CREATE statements.
 
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use super::{
     column, constraint, extension, index, partition, role, schemas, sequence, table_source,
     unsupported, user_type, view,
 };
-use crate::ast::{CreateDatabase, CreateTable, IndexKind, Persistence, Statement, TableConstraint};
-use crate::convert::{Result, unsupported_feature};
-use crate::error::ParseError;
+use crate::ast::{
+    CreateDatabase, CreateTable, IndexKind, Persistence, Statement, TableConstraint, Unsupported,
+};
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// Parses a CREATE statement.
 pub(super) fn create(cursor: &mut Cursor<'_>) -> Result<Statement> {
@@ -59,20 +59,20 @@ fn create_table(cursor: &mut Cursor<'_>, persistence: Persistence) -> Result<Sta
         return Err(ParseError::unsupported("CREATE TABLE PARTITION OF", cursor.pos()));
     }
     let names = table_source::column_names(cursor)?;
-    if !names.is_empty() || !cursor.at_open_paren() {
+    if !names.is_empty() || !cursor.at(Token::LParen) {
         table_options(cursor, &mut table)?;
         table.as_query = Some(table_source::as_query(cursor, names)?);
         return Ok(Statement::CreateTable(Box::new(table)));
     }
-    cursor.expect_open_paren()?;
-    if !cursor.eat(&Token::RParen) {
+    cursor.expect(Token::LParen)?;
+    if !cursor.eat(Token::RParen) {
         loop {
             element(cursor, &mut table)?;
-            if !cursor.eat_comma() {
+            if !cursor.eat(Token::Comma) {
                 break;
             }
         }
-        cursor.expect_close_paren()?;
+        cursor.expect(Token::RParen)?;
     }
     table_options(cursor, &mut table)?;
     Ok(Statement::CreateTable(Box::new(table)))
@@ -102,11 +102,11 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()> {
         }
         Some("FAMILY") if index_follows(cursor) => {
             cursor.next();
-            if !cursor.at_open_paren() {
+            if !cursor.at(Token::LParen) {
                 cursor.ident()?;
             }
             cursor.paren_idents()?;
-            table.unsupported.push(unsupported_feature("column families", pos));
+            table.unsupported.push(Unsupported::new("column families", pos));
             return Ok(());
         }
         Some("LIKE") => {
@@ -115,7 +115,7 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()> {
         }
         // Followed by a type, the word is the name of a column.
         Some("EXCLUDE")
-            if second.as_deref() == Some("USING") || *cursor.peek_nth(1) == Token::LParen =>
+            if second.as_deref() == Some("USING") || cursor.peek_nth(1) == Token::LParen =>
         {
             return Err(ParseError::unsupported("exclusion constraints", pos));
         }
@@ -130,7 +130,7 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()> {
 fn index_follows(cursor: &Cursor<'_>) -> bool {
     match (cursor.peek_nth(1), cursor.peek_nth(2)) {
         (Token::LParen, _) => true,
-        (Token::Word(_), Token::LParen) => !matches!(cursor.peek_nth(3), Token::Number(..)),
+        (Token::Word, Token::LParen) => !matches!(cursor.peek_nth(3), Token::Number),
         _ => false,
     }
 }
@@ -149,7 +149,7 @@ fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()>
                 table.partition_by = partition::partition_by(cursor)?;
             }
             Some("LOCALITY") => {
-                table.unsupported.push(unsupported_feature("LOCALITY", pos));
+                table.unsupported.push(Unsupported::new("LOCALITY", pos));
                 cursor.skip_rest();
             }
             Some("INHERITS") => return Err(ParseError::unsupported("INHERITS", pos)),
@@ -197,7 +197,7 @@ fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
         if option == "CONNECTION" {
             cursor.expect_word("LIMIT")?;
         }
-        cursor.eat_equals();
+        cursor.eat(Token::Eq);
         options += 1;
         if option == "OWNER" {
             owner = (!cursor.eat_word("DEFAULT")).then(|| role::role_spec(cursor)).transpose()?;

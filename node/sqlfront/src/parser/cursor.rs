@@ -1,370 +1,265 @@
-//! A cursor over one statement's tokens, shared by our own parsers and the library's.
+//! The cursor over one statement's tokens: lookahead, lists, and the limits on nesting.
 
-use std::num::IntErrorKind;
+use super::tokens::{Located, Tokens};
+use crate::ast::{CreateTable, Expr, Pos};
+use crate::error::{ParseError, Result};
+use crate::lexer::{Lexeme, Token};
+use crate::limits::{HEIGHT_MAX, MAX_DEPTH};
 
-use sqlparser::ast as sp;
-use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
-
-use super::library_error;
-use crate::ast::{DropBehavior, Expr, Ident, ObjectName, Pos, TableOrIndex};
-use crate::convert::{Converter, Result, is_reserved};
-use crate::error::{ParseError, ParseErrorKind};
-use crate::source::{DIALECT, Source, bare_word, is_word};
-
-/// The library's recursion limit, which is higher than our own depth limit can reach.
-const LIBRARY_RECURSION_MAX: usize = 2_000;
+/// The stack that one level of nesting may need in an unoptimised build.
+const STACK_RED_ZONE_BYTES: usize = 256 << 10;
+/// The size of each further stack segment.
+const STACK_SEGMENT_BYTES: usize = 4 << 20;
 
 /// A cursor over one statement's tokens.
-pub(crate) struct Cursor<'a> {
-    source: &'a Source<'a>,
-    parser: Parser<'static>,
-    /// The converter for the parts that the library parses.
-    pub(crate) converter: Converter<'a>,
+pub(super) struct Cursor<'a> {
+    source: &'a Tokens<'a>,
+    tokens: &'a [Located<'a>],
+    /// The index of the next token.
+    at: usize,
+    /// The number of nodes above the current one.
+    depth: usize,
+    /// The height of the current node's tallest child.
+    height: usize,
+    /// The highest placeholder number so far.
+    pub(super) placeholders: u16,
+    /// Whether COLLATE and NOT NULL end the expression, because they are options of a column.
+    pub(super) in_column_default: bool,
+    /// An AS OF SYSTEM TIME that its statement has not taken yet.
+    pub(super) as_of: Option<Expr>,
+    /// The table of a SELECT INTO that its statement has not taken yet.
+    pub(super) into: Option<Box<CreateTable>>,
 }
 
 impl<'a> Cursor<'a> {
-    /// Starts at the first token.
-    pub(crate) fn new(source: &'a Source<'a>, tokens: Vec<TokenWithSpan>) -> Cursor<'a> {
-        Cursor { source, parser: library(tokens), converter: Converter::new(source) }
-    }
-
-    pub(crate) fn source(&self) -> &'a Source<'a> {
-        self.source
-    }
-
-    /// Returns the highest placeholder number so far.
-    pub(crate) fn placeholders(&self) -> u16 {
-        self.converter.placeholders
-    }
-
-    /// Takes the tokens that are left, leaving none.
-    pub(crate) fn take_rest(&mut self) -> Vec<TokenWithSpan> {
-        let mut tokens = Vec::new();
-        loop {
-            let token = self.parser.next_token();
-            if token.token == Token::EOF {
-                return tokens;
-            }
-            tokens.push(token);
+    pub(super) fn new(source: &'a Tokens<'a>, tokens: &'a [Located<'a>]) -> Self {
+        Self {
+            source,
+            tokens,
+            at: 0,
+            depth: 0,
+            height: 0,
+            placeholders: 0,
+            in_column_default: false,
+            as_of: None,
+            into: None,
         }
     }
 
-    /// Replaces the remaining tokens.
-    pub(crate) fn replace(&mut self, tokens: Vec<TokenWithSpan>) {
-        self.parser = library(tokens);
-    }
-
-    fn token(&self) -> &TokenWithSpan {
-        self.parser.peek_token_ref()
+    fn located(&self, offset: usize) -> &'a Located<'a> {
+        self.tokens.get(self.at + offset).unwrap_or(&self.source.end)
     }
 
     /// Returns the token `offset` tokens ahead, 0 for the next one.
-    pub(crate) fn peek_nth(&self, offset: usize) -> &Token {
-        &self.parser.peek_nth_token_ref(offset).token
+    pub(super) fn lexeme(&self, offset: usize) -> &'a Lexeme<'a> {
+        &self.located(offset).lexeme
     }
 
-    /// Whether any remaining token matches.
-    pub(crate) fn has_token(&mut self, matches: impl Fn(&Token) -> bool) -> bool {
-        let tokens = self.take_rest();
-        let found = tokens.iter().any(|it| matches(&it.token));
-        self.replace(tokens);
-        found
+    /// Returns the kind of the token `offset` tokens ahead.
+    pub(super) fn peek_nth(&self, offset: usize) -> Token {
+        self.lexeme(offset).token
+    }
+
+    /// Returns the token after the `)` that matches the `(` at `offset`.
+    pub(super) fn after_parens(&self, offset: usize) -> &'a Lexeme<'a> {
+        self.lexeme(offset + self.located(offset).extent as usize)
+    }
+
+    /// Returns the whitespace and comments before the next token.
+    pub(super) fn gap(&self) -> &'a str {
+        let previous = self.tokens.get(self.at.wrapping_sub(1));
+        let gap = previous.map(|it| it.lexeme.end()..self.lexeme(0).start);
+        gap.and_then(|gap| self.source.text.get(gap)).unwrap_or_default()
+    }
+
+    /// Whether any remaining token is this keyword or operator.
+    pub(super) fn has_ahead(&self, text: &str) -> bool {
+        self.tokens.iter().skip(self.at).any(|it| it.lexeme.is(text))
     }
 
     /// Returns the position of the next token.
-    pub(crate) fn pos(&self) -> Pos {
-        match self.token() {
-            token if token.token == Token::EOF => self.source.end_pos(),
-            token => self.source.span_pos(token.span),
-        }
+    pub(super) fn pos(&self) -> Pos {
+        self.located(0).pos
     }
 
-    /// Returns the next token as an upper-case word, if it is an unquoted word.
-    pub(crate) fn peek_word(&self) -> Option<String> {
-        bare_word(&self.token().token).map(str::to_ascii_uppercase)
+    /// Returns the next token in upper case, if it is an unquoted word.
+    pub(super) fn peek_word(&self) -> Option<String> {
+        self.peek_nth_word(0)
     }
 
-    /// Returns the word `offset` tokens ahead, upper case.
-    pub(crate) fn peek_nth_word(&self, offset: usize) -> Option<String> {
-        bare_word(self.peek_nth(offset)).map(str::to_ascii_uppercase)
+    /// Returns the unquoted word `offset` tokens ahead, in upper case.
+    pub(super) fn peek_nth_word(&self, offset: usize) -> Option<String> {
+        let lexeme = self.lexeme(offset);
+        lexeme.is_bare_word().then(|| lexeme.text.to_ascii_uppercase())
     }
 
-    /// Consumes the next token.
-    pub(crate) fn next(&mut self) -> TokenWithSpan {
-        self.parser.next_token()
+    /// Consumes the next token, and returns its text.
+    pub(super) fn next(&mut self) -> &'a str {
+        let text = self.lexeme(0).text;
+        self.at += 1;
+        text
     }
 
     /// Consumes all remaining tokens.
-    pub(crate) fn skip_rest(&mut self) {
-        while self.parser.next_token().token != Token::EOF {}
+    pub(super) fn skip_rest(&mut self) {
+        self.at = self.tokens.len();
     }
 
-    /// Whether all tokens are consumed.
-    pub(crate) fn at_end(&self) -> bool {
-        self.token().token == Token::EOF
-    }
-
-    /// Consumes `word` if it is next.
-    pub(crate) fn eat_word(&mut self, word: &str) -> bool {
-        let found = is_word(&self.token().token, word);
-        if found {
-            self.next();
+    /// Runs `parse`, and consumes nothing if it returns `None`. It must not parse an expression,
+    /// because nested attempts would take exponential time.
+    pub(super) fn attempt<T>(&mut self, parse: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
+        let start = self.at;
+        let parsed = parse(self);
+        if parsed.is_none() {
+            self.at = start;
         }
-        found
+        parsed
     }
 
-    /// Consumes `words` if all of them are next.
-    pub(crate) fn eat_words(&mut self, words: &[&str]) -> bool {
-        let found = words.iter().enumerate().all(|(at, word)| is_word(self.peek_nth(at), word));
-        if found {
-            for _ in words {
-                self.next();
-            }
-        }
-        found
+    /// Runs `parse` as if the statement ended at the `]` of the `[` that was just consumed.
+    pub(super) fn until_bracket<T>(&mut self, parse: fn(&mut Self) -> Result<T>) -> Result<T> {
+        let (all, mut open) = (self.tokens, 1);
+        let inner = all.iter().skip(self.at).map(|it| it.lexeme.token).take_while(|token| {
+            open += i32::from(*token == Token::LBracket) - i32::from(*token == Token::RBracket);
+            open > 0
+        });
+        self.tokens = all.get(..self.at + inner.count()).unwrap_or(all);
+        let parsed = parse(self);
+        self.tokens = all;
+        parsed
     }
 
-    /// Consumes `word`, or fails.
-    pub(crate) fn expect_word(&mut self, word: &str) -> Result<()> {
-        if self.eat_word(word) { Ok(()) } else { self.syntax_here() }
+    pub(super) fn at(&self, token: Token) -> bool {
+        self.peek_nth(0) == token
     }
 
-    /// Consumes a word or number, and returns it in upper case.
-    pub(crate) fn eat_any_word_or_number(&mut self) -> Option<String> {
-        let word = match &self.token().token {
-            Token::Word(word) => word.value.to_ascii_uppercase(),
-            Token::Number(number, _) => number.clone(),
-            _ => return None,
-        };
-        self.next();
-        Some(word)
+    pub(super) fn at_end(&self) -> bool {
+        self.at(Token::End)
+    }
+
+    pub(super) fn at_word(&self, word: &str) -> bool {
+        self.lexeme(0).is(word)
+    }
+
+    pub(super) fn at_any_word(&self, words: &[&str]) -> bool {
+        self.lexeme(0).is_any(words)
+    }
+
+    /// Whether all of `words` are next, in this order.
+    pub(super) fn at_words(&self, words: &[&str]) -> bool {
+        words.iter().enumerate().all(|(at, word)| self.lexeme(at).is(word))
     }
 
     /// Consumes `token` if it is next.
-    pub(crate) fn eat(&mut self, token: &Token) -> bool {
-        let found = self.token().token == *token;
-        if found {
-            self.next();
-        }
+    pub(super) fn eat(&mut self, token: Token) -> bool {
+        let found = self.at(token);
+        self.at += usize::from(found);
         found
     }
 
-    /// Consumes a comma if it is next.
-    pub(crate) fn eat_comma(&mut self) -> bool {
-        self.eat(&Token::Comma)
+    /// Consumes `word` if it is next.
+    pub(super) fn eat_word(&mut self, word: &str) -> bool {
+        self.eat_words(&[word])
     }
 
-    /// Consumes `=` if it is next.
-    pub(crate) fn eat_equals(&mut self) -> bool {
-        self.eat(&Token::Eq)
+    /// Consumes one of `words` if it is next.
+    pub(super) fn eat_any_word(&mut self, words: &[&str]) -> bool {
+        words.iter().any(|word| self.eat_word(word))
     }
 
-    /// Whether `(` is next.
-    pub(crate) fn at_open_paren(&self) -> bool {
-        self.token().token == Token::LParen
+    /// Consumes `words` if all of them are next.
+    pub(super) fn eat_words(&mut self, words: &[&str]) -> bool {
+        let found = self.at_words(words);
+        self.at += if found { words.len() } else { 0 };
+        found
     }
 
-    /// Whether a parenthesised query is next.
-    pub(crate) fn subquery_follows(&self) -> bool {
-        let inner = (0..).map(|at| self.peek_nth(at)).find(|token| **token != Token::LParen);
-        inner.is_some_and(|token| {
-            ["SELECT", "VALUES", "WITH", "TABLE"].iter().any(|word| is_word(token, word))
-        })
+    /// Consumes the first of the phrases that is next, and returns its value.
+    pub(super) fn eat_choice<T: Copy>(&mut self, choices: &[(&[&str], T)]) -> Option<T> {
+        choices.iter().find(|(words, _)| self.eat_words(words)).map(|(_, value)| *value)
     }
 
-    /// Consumes `(`, or fails.
-    pub(crate) fn expect_open_paren(&mut self) -> Result<()> {
-        if self.eat(&Token::LParen) { Ok(()) } else { self.syntax_here() }
+    /// Consumes `token`, or fails.
+    pub(super) fn expect(&mut self, token: Token) -> Result<()> {
+        if self.eat(token) { Ok(()) } else { self.syntax_here() }
     }
 
-    /// Consumes `)`, or fails.
-    pub(crate) fn expect_close_paren(&mut self) -> Result<()> {
-        if self.eat(&Token::RParen) { Ok(()) } else { self.syntax_here() }
+    /// Consumes `word`, or fails.
+    pub(super) fn expect_word(&mut self, word: &str) -> Result<()> {
+        if self.eat_word(word) { Ok(()) } else { self.syntax_here() }
     }
 
     /// Fails unless all tokens are consumed.
-    pub(crate) fn expect_end(&mut self) -> Result<()> {
+    pub(super) fn expect_end(&mut self) -> Result<()> {
         if self.at_end() { Ok(()) } else { self.syntax_here() }
     }
 
     /// Fails with a syntax error at the next token.
-    pub(crate) fn syntax_here<T>(&self) -> Result<T> {
-        Err(library_error::syntax_at(self.source, self.token()))
+    pub(super) fn syntax_here<T>(&self) -> Result<T> {
+        let message = match self.at_end() {
+            true => "syntax error at end of input".to_owned(),
+            false => format!("syntax error at or near \"{}\"", self.lexeme(0).text),
+        };
+        Err(ParseError::syntax(message, self.pos()))
     }
 
-    /// Whether a name other than a reserved word is next.
-    pub(crate) fn at_name(&self) -> bool {
-        matches!(&self.token().token, Token::Word(word)
-            if word.quote_style.is_some() || !is_reserved(&word.value))
-    }
-
-    /// Parses one name that may not be a reserved word.
-    pub(crate) fn ident(&mut self) -> Result<Ident> {
-        match &self.token().token {
-            Token::Word(word) if word.quote_style.is_some() || !is_reserved(&word.value) => {
-                let token = self.next();
-                match token.token {
-                    Token::Word(word) => self.converter.ident(word.into_ident(token.span)),
-                    _ => self.syntax_here(),
-                }
-            }
-            _ => self.syntax_here(),
+    /// Fails with 0A000 if `words` are next.
+    pub(super) fn refuse(&self, words: &[&str], feature: &str) -> Result<()> {
+        match self.at_words(words) {
+            true => Err(ParseError::unsupported(feature, self.pos())),
+            false => Ok(()),
         }
-    }
-
-    /// Parses a name of one to three parts.
-    pub(crate) fn object_name(&mut self) -> Result<ObjectName> {
-        let mut parts = vec![self.ident()?];
-        while self.eat(&Token::Period) {
-            let token = self.next();
-            match token.token {
-                Token::Word(word) => {
-                    parts.push(self.converter.ident(word.into_ident(token.span))?);
-                }
-                _ => return Err(library_error::syntax_at(self.source, &token)),
-            }
-        }
-        if parts.len() > 3 {
-            return Err(ParseError::new(
-                ParseErrorKind::Syntax,
-                "improper qualified name (too many dotted names)",
-                parts.first().map_or(Pos::UNKNOWN, |part| part.pos),
-            ));
-        }
-        Ok(ObjectName { parts })
     }
 
     /// Parses one or more items separated by commas.
-    pub(crate) fn comma_separated<T>(
+    pub(super) fn comma_separated<T>(
         &mut self,
-        item: impl Fn(&mut Self) -> Result<T>,
+        mut item: impl FnMut(&mut Self) -> Result<T>,
     ) -> Result<Vec<T>> {
         let mut items = vec![item(self)?];
-        while self.eat_comma() {
+        while self.eat(Token::Comma) {
             items.push(item(self)?);
         }
         Ok(items)
     }
 
+    /// Parses `(inner)`.
+    pub(super) fn in_parens<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.expect(Token::LParen)?;
+        let parsed = inner(self)?;
+        self.expect(Token::RParen)?;
+        Ok(parsed)
+    }
+
     /// Parses `(item, ...)`.
-    pub(crate) fn parenthesized<T>(
+    pub(super) fn parenthesized<T>(
         &mut self,
-        item: impl Fn(&mut Self) -> Result<T>,
+        item: impl FnMut(&mut Self) -> Result<T>,
     ) -> Result<Vec<T>> {
-        self.expect_open_paren()?;
-        let items = self.comma_separated(item)?;
-        self.expect_close_paren()?;
-        Ok(items)
+        self.in_parens(|cursor| cursor.comma_separated(item))
     }
 
-    /// Parses names separated by commas.
-    pub(crate) fn object_names(&mut self) -> Result<Vec<ObjectName>> {
-        self.comma_separated(Self::object_name)
-    }
-
-    /// Parses `(a, b, ...)`.
-    pub(crate) fn paren_idents(&mut self) -> Result<Vec<Ident>> {
-        self.parenthesized(Self::ident)
-    }
-
-    /// Parses `t` or `t@i`.
-    pub(crate) fn table_or_index(&mut self) -> Result<TableOrIndex> {
-        let table = self.object_name()?;
-        let index = if self.eat(&Token::AtSign) { Some(self.ident()?) } else { None };
-        Ok(TableOrIndex { table, index })
-    }
-
-    /// Parses `(value, ...)`.
-    pub(crate) fn paren_exprs(&mut self) -> Result<Vec<Expr>> {
-        self.parenthesized(Self::expr)
-    }
-
-    /// Parses an optional `CASCADE` or `RESTRICT`.
-    pub(crate) fn drop_behavior(&mut self) -> DropBehavior {
-        if self.eat_word("CASCADE") {
-            DropBehavior::Cascade
-        } else if self.eat_word("RESTRICT") {
-            DropBehavior::Restrict
-        } else {
-            DropBehavior::Default
+    /// Parses a child of the current node. Every recursion of the grammar passes through here.
+    pub(super) fn nested<T>(&mut self, child: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        if self.depth >= MAX_DEPTH {
+            return Err(ParseError::too_deep(self.pos()));
         }
+        let siblings = std::mem::take(&mut self.height);
+        self.depth += 1;
+        let parsed = stacker::maybe_grow(STACK_RED_ZONE_BYTES, STACK_SEGMENT_BYTES, || child(self));
+        self.depth -= 1;
+        self.height = siblings.max(self.height + 1);
+        parsed
     }
 
-    /// Parses a 64-bit integer with an optional sign.
-    pub(crate) fn integer(&mut self) -> Result<i64> {
-        let pos = self.pos();
-        let negative = !self.eat(&Token::Plus) && self.eat(&Token::Minus);
-        let Token::Number(digits, false) = &self.token().token else { return self.syntax_here() };
-        // The sign is parsed with the digits, because the magnitude of `i64::MIN` does not fit.
-        let text = format!("{}{digits}", if negative { "-" } else { "" });
-        self.next();
-        text.parse::<i64>().map_err(|error| match error.kind() {
-            IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => {
-                let message = format!("value \"{text}\" is out of range for type bigint");
-                ParseError::new(ParseErrorKind::NumberOutOfRange, message, pos)
-            }
-            _ => {
-                let message = format!("invalid input syntax for type bigint: \"{text}\"");
-                ParseError::new(ParseErrorKind::InvalidText, message, pos)
-            }
-        })
-    }
-
-    /// Parses one expression.
-    pub(crate) fn expr(&mut self) -> Result<Expr> {
-        let expr = self.library(Parser::parse_expr)?;
-        self.converter.expr(expr)
-    }
-
-    /// Runs one of the library's parsers at the current position.
-    pub(crate) fn library<T>(
-        &mut self,
-        parse: impl FnOnce(&mut Parser<'static>) -> std::result::Result<T, ParserError>,
-    ) -> Result<T> {
-        parse(&mut self.parser)
-            .map_err(|error| library_error::translate(self.source, &error, &self.parser))
-    }
-
-    /// Parses a dotted variable or setting name. As in PostgreSQL, even quoted parts become lower
-    /// case.
-    pub(crate) fn dotted_name(&mut self) -> Result<String> {
-        let mut name = self.any_ident()?.value;
-        while self.eat(&Token::Period) {
-            name.push('.');
-            name.push_str(&self.any_ident()?.value);
+    /// Accounts for a node that takes the current one as its left child. Such chains are parsed by
+    /// loops, and `length` counts the links of this one.
+    pub(super) fn extend_chain(&mut self, length: &mut usize) -> Result<()> {
+        *length += 1;
+        self.height += 1;
+        if self.depth + *length > MAX_DEPTH || self.depth + self.height > HEIGHT_MAX {
+            return Err(ParseError::too_deep(self.pos()));
         }
-        Ok(name.to_ascii_lowercase())
+        Ok(())
     }
-
-    /// Parses any word, reserved or not.
-    pub(crate) fn any_ident(&mut self) -> Result<Ident> {
-        if !matches!(self.token().token, Token::Word(_)) {
-            return self.syntax_here();
-        }
-        let ident: sp::Ident = self.library(Parser::parse_identifier)?;
-        self.converter.ident(ident)
-    }
-
-    /// Parses a word, string or number as an option's value. An unquoted word is folded to lower
-    /// case.
-    pub(crate) fn setting_text(&mut self) -> Result<String> {
-        let negative = self.eat(&Token::Minus);
-        let text = match &self.token().token {
-            Token::Number(number, _) if negative => format!("-{number}"),
-            Token::Number(number, _) => number.clone(),
-            Token::SingleQuotedString(text) if !negative => text.clone(),
-            Token::Word(word) if !negative && word.quote_style.is_some() => word.value.clone(),
-            Token::Word(word) if !negative => word.value.to_lowercase(),
-            _ => return self.syntax_here(),
-        };
-        self.next();
-        Ok(text)
-    }
-}
-
-fn library(tokens: Vec<TokenWithSpan>) -> Parser<'static> {
-    Parser::new(&DIALECT)
-        .with_recursion_limit(LIBRARY_RECURSION_MAX)
-        .with_tokens_with_locations(tokens)
 }

@@ -1,13 +1,9 @@
 //! Parsing of DECLARE, FETCH, MOVE and CLOSE, and of PREPARE and EXECUTE.
 
-use sqlparser::parser::Parser;
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
-use super::prepass;
 use crate::ast::{DataStatement, Declare, Execute, Fetch, FetchDirection, Prepare, Statement};
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
+use crate::error::{ParseError, ParseErrorKind, Result};
+use crate::lexer::Token;
 
 /// Parses a DECLARE.
 pub(super) fn declare(cursor: &mut Cursor<'_>) -> Result<Statement> {
@@ -36,11 +32,11 @@ pub(super) fn declare(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if !cursor.subquery_follows() {
         return cursor.syntax_here();
     }
-    match prepass::delegate(cursor)? {
-        Statement::Query(query) => {
+    match cursor.data_statement()? {
+        DataStatement::Query(query) => {
             Ok(Statement::Declare(Declare { name, binary, scroll, hold, query }))
         }
-        _ => Err(ParseError::new(ParseErrorKind::Syntax, "a cursor takes a query", pos)),
+        _ => Err(ParseError::syntax("a cursor takes a query", pos)),
     }
 }
 
@@ -48,7 +44,7 @@ pub(super) fn declare(cursor: &mut Cursor<'_>) -> Result<Statement> {
 pub(super) fn fetch(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let moves = !cursor.eat_word("FETCH") && cursor.eat_word("MOVE");
     // The last word is the cursor's name, even if that is `next`.
-    let is_last = *cursor.peek_nth(1) == Token::EOF;
+    let is_last = cursor.peek_nth(1) == Token::End;
     let direction = if is_last { FetchDirection::Forward(Some(1)) } else { direction(cursor)? };
     if !cursor.eat_word("FROM") {
         cursor.eat_word("IN");
@@ -79,7 +75,7 @@ fn direction(cursor: &mut Cursor<'_>) -> Result<FetchDirection> {
 
 /// Parses a number of rows, which defaults to 1. Returns `None` for ALL.
 fn count(cursor: &mut Cursor<'_>) -> Result<Option<i64>> {
-    if matches!(cursor.peek_nth(0), Token::Number(..) | Token::Plus | Token::Minus) {
+    if matches!(cursor.peek_nth(0), Token::Number | Token::Plus | Token::Minus) {
         return cursor.integer().map(Some);
     }
     Ok((!cursor.eat_word("ALL")).then_some(1))
@@ -94,29 +90,17 @@ pub(super) fn close(cursor: &mut Cursor<'_>) -> Result<Statement> {
 /// Parses a PREPARE.
 pub(super) fn prepare(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.expect_word("PREPARE")?;
-    if cursor.peek_word().as_deref() == Some("TRANSACTION")
-        && matches!(cursor.peek_nth(1), Token::SingleQuotedString(_))
-    {
+    if cursor.at_word("TRANSACTION") && matches!(cursor.peek_nth(1), Token::String) {
         return Err(ParseError::unsupported("two-phase commit", cursor.pos()));
     }
     let name = cursor.ident()?;
     let mut types = Vec::new();
-    if cursor.at_open_paren() {
-        types = cursor.parenthesized(|cursor| {
-            let ty = cursor.library(Parser::parse_data_type)?;
-            cursor.converter.type_name(ty)
-        })?;
+    if cursor.at(Token::LParen) {
+        types = cursor.parenthesized(Cursor::type_name)?;
     }
     cursor.expect_word("AS")?;
-    let pos = cursor.pos();
-    let statement = match prepass::delegate(cursor)? {
-        Statement::Query(query) => DataStatement::Query(query),
-        Statement::Insert(insert) => DataStatement::Insert(insert),
-        Statement::Update(update) => DataStatement::Update(update),
-        Statement::Delete(delete) => DataStatement::Delete(delete),
-        _ => return Err(ParseError::unsupported("PREPARE of this statement", pos)),
-    };
-    let placeholders = std::mem::take(&mut cursor.converter.placeholders);
+    let statement = cursor.data_statement()?;
+    let placeholders = std::mem::take(&mut cursor.placeholders);
     Ok(Statement::Prepare(Box::new(Prepare { name, types, statement, placeholders })))
 }
 
@@ -124,6 +108,6 @@ pub(super) fn prepare(cursor: &mut Cursor<'_>) -> Result<Statement> {
 pub(super) fn execute(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.expect_word("EXECUTE")?;
     let name = cursor.ident()?;
-    let arguments = if cursor.at_open_paren() { cursor.paren_exprs()? } else { Vec::new() };
+    let arguments = if cursor.at(Token::LParen) { cursor.paren_exprs()? } else { Vec::new() };
     Ok(Statement::Execute(Execute { name, arguments }))
 }

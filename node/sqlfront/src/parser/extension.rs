@@ -2,7 +2,7 @@
 
 use super::cursor::Cursor;
 use crate::ast::{CreateExtension, DropExtension, Statement};
-use crate::convert::Result;
+use crate::error::Result;
 
 /// Parses the rest of a statement after `CREATE EXTENSION`.
 pub(super) fn create_extension(cursor: &mut Cursor<'_>) -> Result<Statement> {

@@ -1,7 +1,5 @@
 //! Parsing of GRANT, REVOKE, ALTER DEFAULT PRIVILEGES and SHOW GRANTS.
 
-use sqlparser::tokenizer::Token;
-
 use super::backup_argument;
 use super::cursor::Cursor;
 use super::role::{database_name, role_name, role_spec, statement};
@@ -9,9 +7,8 @@ use crate::ast::{
     AccessStatement, BackupStatement, ColumnPrivilege, DropBehavior, Grant, GrantAction,
     GrantTarget, Privilege, ShowGrants, ShownGrants, Statement, SystemPrivilege,
 };
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
-use crate::source::is_word;
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// The first words of the kinds of object that have no privileges here.
 const UNSUPPORTED_TARGETS: [&str; 10] = [
@@ -38,7 +35,7 @@ struct Head {
 
 /// Parses GRANT and REVOKE.
 pub(super) fn grant(cursor: &mut Cursor<'_>) -> Result<Statement> {
-    let has_objects = cursor.has_token(|token| is_word(token, "ON"));
+    let has_objects = cursor.has_ahead("ON");
     let system_at = if cursor.peek_nth_word(1).as_deref() == Some("GRANT") { 4 } else { 1 };
     let is_system = cursor.peek_nth_word(system_at).as_deref() == Some("SYSTEM")
         && cursor.peek_nth_word(system_at + 1).is_some_and(|it| it != "TO" && it != "FROM");
@@ -86,7 +83,7 @@ fn tail<T>(cursor: &mut Cursor<'_>, head: Head, items: Vec<T>) -> Result<Grant<T
         role_spec(cursor)
     })?;
     let with_option = head.grants && cursor.eat_words(&["WITH", head.option, "OPTION"]);
-    if cursor.peek_word().as_deref() == Some("GRANTED") {
+    if cursor.at_word("GRANTED") {
         return Err(ParseError::unsupported("GRANTED BY", cursor.pos()));
     }
     let action = if head.grants {
@@ -110,7 +107,7 @@ fn privileges<T>(cursor: &mut Cursor<'_>, one: fn(&mut Cursor<'_>) -> Result<T>)
 /// Parses the privileges on objects, each with any columns.
 fn object_privileges(cursor: &mut Cursor<'_>) -> Result<Vec<ColumnPrivilege>> {
     let with_columns = |cursor: &mut Cursor<'_>, privilege| {
-        let columns = if cursor.at_open_paren() { cursor.paren_idents()? } else { Vec::new() };
+        let columns = if cursor.at(Token::LParen) { cursor.paren_idents()? } else { Vec::new() };
         Ok(ColumnPrivilege { privilege, columns })
     };
     if cursor.eat_word("ALL") {
@@ -141,7 +138,7 @@ fn privilege(cursor: &mut Cursor<'_>) -> Result<Privilege> {
         "execute" => unsupported("Every user may call the built-in functions."),
         name => Privilege::find(name).ok_or_else(|| {
             let message = format!("unrecognized privilege type \"{name}\"");
-            ParseError::new(ParseErrorKind::Syntax, message, word.pos)
+            ParseError::syntax(message, word.pos)
         }),
     }
 }
@@ -152,7 +149,7 @@ fn system_privilege(cursor: &mut Cursor<'_>) -> Result<SystemPrivilege> {
         let names: Vec<_> = SystemPrivilege::ALL.iter().map(|it| it.name()).collect();
         let message = format!("unrecognized system privilege \"{}\"", word.value);
         let hint = Some(format!("Available: {}.", names.join(", ")));
-        ParseError { hint, ..ParseError::new(ParseErrorKind::Syntax, message, word.pos) }
+        ParseError { hint, ..ParseError::syntax(message, word.pos) }
     })
 }
 
@@ -167,7 +164,7 @@ fn target(cursor: &mut Cursor<'_>) -> Result<GrantTarget> {
     }
     // A kind of object is followed by a name. Otherwise the word is the name of a table.
     let second = cursor.peek_nth_word(1).unwrap_or_default();
-    let is_kind = matches!(cursor.peek_nth(1), Token::Word(_))
+    let is_kind = matches!(cursor.peek_nth(1), Token::Word)
         && !matches!(second.as_str(), "TO" | "FROM" | "FOR");
     match cursor.peek_word().filter(|_| is_kind).as_deref() {
         Some("DATABASE") => {
@@ -188,7 +185,7 @@ fn target(cursor: &mut Cursor<'_>) -> Result<GrantTarget> {
         }
         _ => {
             cursor.eat_word("TABLE");
-            if cursor.has_token(|token| *token == Token::Mul) {
+            if cursor.has_ahead("*") {
                 let hint = Some("Write ALL TABLES IN SCHEMA database.public.".to_owned());
                 return Err(ParseError { hint, ..ParseError::unsupported("table patterns", pos) });
             }
@@ -230,7 +227,7 @@ pub(super) fn default_privileges(cursor: &mut Cursor<'_>) -> Result<Statement> {
 
 /// Whether `[SYSTEM] GRANTS` is next.
 pub(super) fn is_shown(cursor: &Cursor<'_>) -> bool {
-    is_word(cursor.peek_nth(usize::from(is_word(cursor.peek_nth(0), "SYSTEM"))), "GRANTS")
+    cursor.at_word("GRANTS") || cursor.at_words(&["SYSTEM", "GRANTS"])
 }
 
 /// Parses `[SYSTEM] GRANTS ...` after `SHOW`.

@@ -1,14 +1,12 @@
 //! Parsing of CREATE INDEX and DROP INDEX, and of the keys and options that constraints share.
 
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use crate::ast::{
     ColumnRef, CreateIndex, DropIndex, Expr, Ident, IndexColumn, IndexDef, IndexKind, ObjectName,
     Pos, Statement,
 };
-use crate::convert::Result;
-use crate::error::ParseError;
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// The collations that order by bytes, as every index does.
 const BYTE_ORDER_COLLATIONS: [&str; 4] = ["C", "POSIX", "default", "ucs_basic"];
@@ -58,7 +56,7 @@ pub(super) fn drop_index(cursor: &mut Cursor<'_>) -> Result<Statement> {
 
 /// Parses the rest of an index in CREATE TABLE after `[UNIQUE] INDEX`.
 pub(super) fn inline_index(cursor: &mut Cursor<'_>, kind: IndexKind, pos: Pos) -> Result<IndexDef> {
-    let name = if cursor.at_open_paren() { None } else { Some(cursor.ident()?) };
+    let name = if cursor.at(Token::LParen) { None } else { Some(cursor.ident()?) };
     definition(cursor, name, kind, pos)
 }
 
@@ -112,7 +110,7 @@ pub(super) fn storage_parameters(cursor: &mut Cursor<'_>) -> Result<Vec<String>>
             return Err(ParseError::unsupported("row-level TTL", pos));
         }
         // ON is a reserved word, so it is not an expression.
-        if cursor.eat_equals() && !cursor.eat_word("ON") {
+        if cursor.eat(Token::Eq) && !cursor.eat_word("ON") {
             cursor.expr()?;
         }
         Ok(name)
@@ -132,23 +130,20 @@ fn key_column(cursor: &mut Cursor<'_>) -> Result<IndexColumn> {
 }
 
 fn nulls_order_follows(cursor: &Cursor<'_>) -> bool {
-    cursor.peek_word().as_deref() == Some("NULLS")
-        && matches!(cursor.peek_nth_word(1).as_deref(), Some("FIRST" | "LAST"))
+    cursor.at_word("NULLS") && matches!(cursor.peek_nth_word(1).as_deref(), Some("FIRST" | "LAST"))
 }
 
 /// Parses `column`, `function(...)` or `(expr)`, and discards its collation.
 pub(super) fn key_expr(cursor: &mut Cursor<'_>) -> Result<Expr> {
-    let expr = if cursor.eat(&Token::LParen) {
+    let expr = if cursor.eat(Token::LParen) {
         let expr = cursor.expr()?;
-        cursor.expect_close_paren()?;
+        cursor.expect(Token::RParen)?;
         without_collation(expr)?
     } else if matches!(
         (cursor.peek_nth(0), cursor.peek_nth(1)),
-        (Token::Word(_), Token::LParen | Token::Period)
+        (Token::Word, Token::LParen | Token::Period)
     ) {
-        // No operator has the highest precedence, so this stops after the call and its collation.
-        let call = cursor.library(|parser| parser.parse_subexpr(u8::MAX))?;
-        match without_collation(cursor.converter.expr(call)?)? {
+        match cursor.nested(Cursor::primary)? {
             call @ (Expr::Function(_) | Expr::Cast { .. }) => call,
             _ => return cursor.syntax_here(),
         }

@@ -2,8 +2,7 @@
 
 use super::cursor::Cursor;
 use crate::ast::{Inspect, InspectTarget, Statement};
-use crate::convert::Result;
-use crate::error::ParseError;
+use crate::error::{ParseError, Result};
 
 pub(super) fn inspect(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.expect_word("INSPECT")?;

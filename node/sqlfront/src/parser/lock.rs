@@ -2,7 +2,7 @@
 
 use super::cursor::Cursor;
 use crate::ast::{LockTable, Statement, TableLockMode};
-use crate::convert::Result;
+use crate::error::Result;
 
 pub(super) fn lock_table(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.expect_word("LOCK")?;

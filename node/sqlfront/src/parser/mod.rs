@@ -4,6 +4,7 @@ mod alter;
 mod alter_table;
 mod backup;
 mod backup_argument;
+mod call;
 mod column;
 mod comment;
 mod constraint;
@@ -11,47 +12,47 @@ mod copy;
 mod create;
 mod cursor;
 mod declare;
+mod dml;
+mod escape;
+mod expr;
 mod extension;
-mod fetch;
-mod frame;
+mod from;
 mod grant;
-mod grouping;
 mod index;
-mod insert;
 mod inspect;
-mod library_error;
+mod literal;
 mod lock;
+mod name;
 mod partition;
 mod password;
 mod policy;
-mod prepass;
+mod primary;
+mod query;
 mod rename;
 mod role;
-pub(crate) mod scanner;
 mod schemas;
-mod select_list;
+mod select;
 mod sequence;
 mod session;
 mod show;
 mod table_source;
+mod tokens;
+mod types;
 mod unsupported;
 mod user_type;
 mod view;
+mod window;
 mod zone;
 
 use cursor::Cursor;
-use sqlparser::tokenizer::Token;
+use tokens::{Located, Tokens};
 
 use crate::ast::{
     DropDatabase, DropTable, Explain, Expr, JobCommand, Maintenance, Statement, Truncate,
     Unsupported,
 };
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
-use crate::source::{Source, StatementTokens};
-
-/// The stack size for parsing a statement that may be deeply nested.
-const DEEP_STACK_BYTES: usize = 64 << 20;
+use crate::error::{ParseError, ParseErrorKind, Result};
+use crate::lexer::Token;
 
 /// One statement with its source.
 #[derive(Clone, Debug)]
@@ -75,98 +76,66 @@ pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
             pos,
         ));
     }
-    if scanner::count_tokens(sql, crate::MAX_TOKENS + 1) > crate::MAX_TOKENS {
-        let message = format!(
-            "the text has more than {} tokens (words, literals and symbols)",
-            crate::MAX_TOKENS
-        );
-        let mut error =
-            ParseError::new(ParseErrorKind::TooLarge, message, crate::ast::Pos::UNKNOWN);
-        error.hint = Some("Send rows in several statements, or by COPY.".to_owned());
-        return Err(error);
-    }
-    let source = Source::new(sql);
-    let parsed = source.statements().and_then(|statements| {
-        statements.into_iter().map(|statement| parse_one(&source, statement)).collect()
-    });
+    let parsed = Tokens::of(sql)
+        .and_then(|source| source.statements().map(|it| parse_one(&source, it)).collect());
     parsed.map_err(|error| password::without_password(sql, error))
 }
 
 /// Parses one scalar expression, such as a stored default.
 pub fn parse_expression(sql: &str) -> Result<Expr> {
-    let source = Source::new(sql);
-    let mut statements = source.statements()?;
-    match (statements.pop(), statements.is_empty()) {
-        (Some(statement), true) => {
-            let depth = prepass::check_depth(&source, &statement.tokens)?;
-            with_stack_for(depth, || {
-                let mut cursor = Cursor::new(&source, statement.tokens);
-                let expr = cursor.expr()?;
-                cursor.expect_end()?;
-                Ok(expr)
-            })
+    let source = Tokens::of(sql)?;
+    let mut statements = source.statements();
+    let mut cursor = Cursor::new(&source, statements.next().unwrap_or_default());
+    if statements.next().is_some() {
+        return Err(ParseError::syntax("syntax error at or near \";\"", source.end.pos));
+    }
+    let expr = cursor.expr()?;
+    finish(&mut cursor).map(|()| expr)
+}
+
+fn parse_one(source: &Tokens<'_>, tokens: &[Located<'_>]) -> Result<Parsed> {
+    let mut cursor = Cursor::new(source, tokens);
+    let parsed = parse_statement(&mut cursor)
+        .and_then(|statement| table_source::select_into(&mut cursor, statement))
+        .and_then(|statement| finish(&mut cursor).map(|()| statement));
+    let statement = match parsed {
+        Err(ParseError {
+            kind: ParseErrorKind::FeatureNotSupported, message, hint, pos, ..
+        }) => Statement::Unsupported(Unsupported { feature: message, hint, pos }),
+        result => result?,
+    };
+    let text = source.text_of(tokens);
+    let may_have_password = password::shows_backup(tokens)
+        || match &statement {
+            Statement::Access(_) | Statement::Explain(_) | Statement::Unsupported(_) => {
+                password::may_have_secret(text)
+            }
+            Statement::Backup(_) => true,
+            _ => false,
+        };
+    let text = if may_have_password { statement.to_string() } else { text.to_owned() };
+    Ok(Parsed { statement, text, placeholders: cursor.placeholders })
+}
+
+/// Fails if a token is left, or a clause that no statement has taken.
+fn finish(cursor: &mut Cursor<'_>) -> Result<()> {
+    cursor.expect_end()?;
+    cursor.refuse_into()?;
+    match &cursor.as_of {
+        Some(time) => {
+            Err(ParseError::unsupported("AS OF SYSTEM TIME in an expression", time.pos()))
         }
-        (None, _) => Err(ParseError::new(
-            ParseErrorKind::Syntax,
-            "syntax error at end of input",
-            source.end_pos(),
-        )),
-        (Some(_), false) => Err(ParseError::new(
-            ParseErrorKind::Syntax,
-            "syntax error at or near \";\"",
-            source.end_pos(),
-        )),
+        None => Ok(()),
     }
 }
 
-fn parse_one(source: &Source<'_>, statement: StatementTokens) -> Result<Parsed> {
-    let text = source.statement_text(&statement).to_owned();
-    let depth = prepass::check_depth(source, &statement.tokens)?;
-    with_stack_for(depth, || {
-        let into = table_source::find_into(&statement.tokens);
-        let shows_backup = password::shows_backup(&statement.tokens);
-        let mut cursor = Cursor::new(source, statement.tokens);
-        let parsed = match into {
-            Some(into) => table_source::select_into(&mut cursor, into),
-            None => parse_statement(&mut cursor),
-        };
-        let statement = match parsed {
-            Err(error) if error.kind == ParseErrorKind::FeatureNotSupported => {
-                Statement::Unsupported(Unsupported {
-                    feature: error.message,
-                    hint: error.hint,
-                    pos: error.pos,
-                })
-            }
-            result => result?,
-        };
-        let may_have_password = match &statement {
-            Statement::Access(_) | Statement::Explain(_) | Statement::Unsupported(_) => {
-                shows_backup || password::may_have_secret(&text)
-            }
-            Statement::Backup(_) => true,
-            _ => shows_backup,
-        };
-        let text = if may_have_password { statement.to_string() } else { text };
-        Ok(Parsed { statement, text, placeholders: cursor.placeholders() })
-    })
-}
-
-/// Runs `body` on a stack that is large enough for a tree of this depth.
-fn with_stack_for<T>(depth: usize, body: impl FnOnce() -> T) -> T {
-    const SHALLOW: usize = 100;
-    if depth <= SHALLOW { body() } else { stacker::grow(DEEP_STACK_BYTES, body) }
-}
-
-/// Parses the remaining tokens as one statement.
+/// Parses one statement.
 fn parse_statement(cursor: &mut Cursor<'_>) -> Result<Statement> {
-    let statement = match cursor.peek_word().as_deref() {
+    Ok(match cursor.peek_word().as_deref() {
         Some(
             "SELECT" | "VALUES" | "WITH" | "TABLE" | "INSERT" | "UPSERT" | "UPDATE" | "DELETE",
-        ) => {
-            return prepass::delegate(cursor);
-        }
-        None if cursor.at_open_paren() => return prepass::delegate(cursor),
+        ) => cursor.data_statement()?.into(),
+        None if cursor.at(Token::LParen) => cursor.data_statement()?.into(),
         Some("BACKUP" | "RESTORE" | "CREATE" | "ALTER" | "DROP" | "PAUSE" | "RESUME")
             if backup::is_next(cursor) =>
         {
@@ -190,20 +159,16 @@ fn parse_statement(cursor: &mut Cursor<'_>) -> Result<Statement> {
         Some("INSPECT") => inspect::inspect(cursor)?,
         Some("LOCK") => lock::lock_table(cursor)?,
         Some("TRUNCATE") => truncate(cursor)?,
-        Some("EXPLAIN") => return explain(cursor),
+        Some("EXPLAIN") => explain(cursor)?,
         Some("SHOW") => show::show(cursor)?,
         Some(
             "SET" | "RESET" | "USE" | "BEGIN" | "START" | "COMMIT" | "END" | "ROLLBACK" | "ABORT"
             | "SAVEPOINT" | "RELEASE" | "DISCARD" | "DEALLOCATE",
         ) => session::session(cursor)?,
         Some("ANALYZE" | "ANALYSE") => analyze(cursor)?,
-        Some("VACUUM" | "REINDEX" | "CLUSTER" | "CHECKPOINT") => {
-            return Ok(maintenance(cursor));
-        }
-        _ => return unsupported::unsupported(cursor),
-    };
-    cursor.expect_end()?;
-    Ok(statement)
+        Some("VACUUM" | "REINDEX" | "CLUSTER" | "CHECKPOINT") => maintenance(cursor),
+        _ => unsupported::unsupported(cursor)?,
+    })
 }
 
 /// Parses VACUUM or a similar command, and ignores its options.
@@ -222,7 +187,7 @@ fn maintenance(cursor: &mut Cursor<'_>) -> Statement {
 fn analyze(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.next();
     cursor.eat_word("VERBOSE");
-    if cursor.at_open_paren() {
+    if cursor.at(Token::LParen) {
         cursor.parenthesized(|cursor| {
             cursor.any_ident()?;
             if !matches!(cursor.peek_nth(0), Token::Comma | Token::RParen) {
@@ -236,7 +201,7 @@ fn analyze(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
     let tables = cursor.comma_separated(|cursor| {
         let table = cursor.object_name()?;
-        if cursor.at_open_paren() {
+        if cursor.at(Token::LParen) {
             cursor.paren_idents()?;
         }
         Ok(table)
@@ -309,12 +274,12 @@ fn explain(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if cursor.eat_word("VERBOSE") {
         options.push("VERBOSE".to_owned());
     }
-    if cursor.at_open_paren() && !cursor.subquery_follows() {
+    if cursor.at(Token::LParen) && !cursor.subquery_follows() {
         cursor.next();
         loop {
             let mut words = Vec::new();
-            while let Some(word) = cursor.eat_any_word_or_number() {
-                words.push(word);
+            while matches!(cursor.peek_nth(0), Token::Word | Token::Number) {
+                words.push(cursor.setting_text()?.to_ascii_uppercase());
             }
             match words.split_first() {
                 Some((first, rest)) if first == "ANALYZE" || first == "ANALYSE" => {
@@ -324,14 +289,14 @@ fn explain(cursor: &mut Cursor<'_>) -> Result<Statement> {
                 Some(_) => options.push(words.join(" ")),
                 None => return cursor.syntax_here(),
             }
-            if !cursor.eat_comma() {
+            if !cursor.eat(Token::Comma) {
                 break;
             }
         }
-        cursor.expect_close_paren()?;
+        cursor.expect(Token::RParen)?;
     }
     let statement = Box::new(match cursor.peek_word().as_deref() {
-        Some("EXPLAIN") | None if !cursor.at_open_paren() => return cursor.syntax_here(),
+        Some("EXPLAIN") | None if !cursor.at(Token::LParen) => return cursor.syntax_here(),
         _ => parse_statement(cursor)?,
     });
     Ok(Statement::Explain(Explain { analyze, options, statement }))

@@ -1,12 +1,10 @@
 //! Parsing of the `PARTITION BY` clause.
 
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use crate::MAX_DEPTH;
 use crate::ast::{Partition, PartitionBy, PartitionValue, PartitionValues};
-use crate::convert::{Result, too_deep};
-use crate::error::ParseError;
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// Parses the clause from `PARTITION` on; `None` for `PARTITION BY NOTHING`.
 pub(super) fn partition_by(cursor: &mut Cursor<'_>) -> Result<Option<PartitionBy>> {
@@ -20,7 +18,7 @@ fn level(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<PartitionBy>> {
     cursor.expect_word("BY")?;
     let pos = cursor.pos();
     if depth >= MAX_DEPTH {
-        return Err(too_deep(pos));
+        return Err(ParseError::too_deep(pos));
     }
     if cursor.eat_word("NOTHING") {
         return Ok(None);
@@ -33,7 +31,7 @@ fn level(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<PartitionBy>> {
         cursor.expect_word("RANGE")?;
     }
     let columns = cursor.paren_idents()?;
-    if !cursor.at_open_paren() {
+    if !cursor.at(Token::LParen) {
         // PostgreSQL's form, in which each partition is a table.
         return Err(ParseError::unsupported("PARTITION BY without a list of partitions", pos));
     }
@@ -59,22 +57,9 @@ fn list(cursor: &mut Cursor<'_>) -> Result<PartitionValues> {
 
 /// Whether parentheses enclose the whole next item, unlike in `(1 + 2) * 3`.
 fn tuple_follows(cursor: &Cursor<'_>) -> bool {
-    if !cursor.at_open_paren() || cursor.subquery_follows() {
-        return false;
-    }
-    let mut open = 0usize;
-    // The cost of lookahead grows with its distance, so assume that a long item is a tuple.
-    for at in 0..MAX_DEPTH {
-        match cursor.peek_nth(at) {
-            Token::LParen => open += 1,
-            Token::RParen if open == 1 => {
-                return matches!(cursor.peek_nth(at + 1), Token::Comma | Token::RParen);
-            }
-            Token::RParen => open -= 1,
-            _ => {}
-        }
-    }
-    true
+    cursor.at(Token::LParen)
+        && !cursor.subquery_follows()
+        && matches!(cursor.after_parens(0).token, Token::Comma | Token::RParen)
 }
 
 fn range(cursor: &mut Cursor<'_>) -> Result<PartitionValues> {

@@ -1,11 +1,9 @@
 //! Keeps passwords, passphrases and the credentials in URIs out of parse errors. The text may not
 //! even tokenise, so the rules are coarse.
 
-use sqlparser::tokenizer::TokenWithSpan;
-
-use super::scanner::token_ranges;
+use super::tokens::Located;
 use crate::error::ParseError;
-use crate::source::is_word;
+use crate::lexer::lex;
 
 /// Whether two consecutive words are the start of a statement that can set a password.
 fn has_role_statement<'a>(mut words: impl Iterator<Item = &'a str>) -> bool {
@@ -21,9 +19,7 @@ fn has_role_statement<'a>(mut words: impl Iterator<Item = &'a str>) -> bool {
 /// a DO is one, and a stray quote can put a whole statement into one.
 fn can_set_password(text: &str) -> bool {
     let words = text.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|it| !it.is_empty());
-    let tokens = token_ranges(text).filter_map(|range| text.get(range));
-    has_role_statement(words)
-        || has_role_statement(tokens.filter(|it| !it.starts_with("--") && !it.starts_with("/*")))
+    has_role_statement(words) || has_role_statement(lex(text).map(|it| it.text))
 }
 
 /// Whether a text may have a passphrase, or the URI of a destination with credentials.
@@ -42,10 +38,10 @@ pub(super) fn may_have_secret(text: &str) -> bool {
 }
 
 /// Whether a statement is, or has as a table, a SHOW that names a destination.
-pub(super) fn shows_backup(tokens: &[TokenWithSpan]) -> bool {
+pub(super) fn shows_backup(tokens: &[Located<'_>]) -> bool {
     tokens.windows(2).any(|pair| {
-        matches!(pair, [show, what] if is_word(&show.token, "SHOW")
-            && (is_word(&what.token, "BACKUP") || is_word(&what.token, "BACKUPS")))
+        matches!(pair, [show, what] if show.lexeme.is("SHOW")
+            && what.lexeme.is_any(&["BACKUP", "BACKUPS"]))
     })
 }
 

@@ -1,16 +1,13 @@
 //! Parsing of CREATE, ALTER and DROP POLICY, and of the switches of row-level security.
 
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
-use super::prepass;
 use super::role::role_spec;
 use crate::ast::{
-    Expr, Ident, ObjectName, PolicyAction, PolicyClauses, PolicyCommand, PolicyStatement,
+    Ident, ObjectName, PolicyAction, PolicyClauses, PolicyCommand, PolicyStatement,
     RowSecurityChange, Statement,
 };
-use crate::convert::Result;
-use crate::error::ParseError;
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 fn statement(table: ObjectName, if_exists: bool, action: PolicyAction) -> Statement {
     Statement::Policy(Box::new(PolicyStatement { table, if_exists, action }))
@@ -60,25 +57,10 @@ pub(super) fn drop_policy(cursor: &mut Cursor<'_>) -> Result<Statement> {
 
 fn clauses(cursor: &mut Cursor<'_>) -> Result<PolicyClauses> {
     let roles = if cursor.eat_word("TO") { cursor.comma_separated(role_spec)? } else { Vec::new() };
-    let using = cursor.eat_word("USING").then(|| condition(cursor)).transpose()?;
-    let check = cursor.eat_words(&["WITH", "CHECK"]).then(|| condition(cursor)).transpose()?;
+    let using = cursor.eat_word("USING").then(|| cursor.in_parens(Cursor::expr)).transpose()?;
+    let check =
+        cursor.eat_words(&["WITH", "CHECK"]).then(|| cursor.in_parens(Cursor::expr)).transpose()?;
     Ok(PolicyClauses { roles, using, check })
-}
-
-/// Parses a condition in parentheses, whose subqueries have the syntax of any query.
-fn condition(cursor: &mut Cursor<'_>) -> Result<Expr> {
-    cursor.expect_open_paren()?;
-    let (mut tokens, mut depth) = (cursor.take_rest(), 1);
-    let end = tokens.iter().position(|it| {
-        depth += i32::from(it.token == Token::LParen) - i32::from(it.token == Token::RParen);
-        depth == 0
-    });
-    let rest = tokens.split_off(end.unwrap_or(tokens.len()));
-    cursor.replace(tokens);
-    let condition = prepass::expression(cursor)?;
-    cursor.expect_end()?;
-    cursor.replace(rest);
-    cursor.expect_close_paren().map(|()| condition)
 }
 
 /// Consumes an action such as `ENABLE ROW LEVEL SECURITY`.
@@ -104,7 +86,7 @@ pub(super) fn switches(
 ) -> Result<Option<Statement>> {
     let Some(first) = eat_switch(cursor) else { return Ok(None) };
     let mut changes = vec![first];
-    while cursor.eat_comma() {
+    while cursor.eat(Token::Comma) {
         changes.push(eat_switch(cursor).ok_or_else(|| mixed_actions_error(cursor))?);
     }
     Ok(Some(statement(table.clone(), if_exists, PolicyAction::Switch(changes))))

@@ -2,7 +2,7 @@
 
 use super::cursor::Cursor;
 use crate::ast::{AlterRelation, AlteredKind, RelationChange, Statement, TableOrIndex};
-use crate::convert::Result;
+use crate::error::Result;
 
 /// Parses `RENAME TO name`, if that is next.
 pub(super) fn rename(

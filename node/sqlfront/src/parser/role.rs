@@ -1,15 +1,13 @@
 //! Parsing of CREATE, ALTER and DROP ROLE, and of the statements about owners.
 
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use super::session::default_change;
 use crate::ast::{
-    AccessStatement, AuditTarget, Expr, GrantTarget, Ident, OptionValue, RoleOptions, RoleSpec,
+    AccessStatement, AuditTarget, GrantTarget, Ident, OptionValue, RoleOptions, RoleSpec,
     SetDatabaseDefault, Statement,
 };
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// The attributes that every role has. Tools spell them out.
 const DEFAULT_OPTIONS: [&str; 2] = ["INHERIT", "NOREPLICATION"];
@@ -30,10 +28,10 @@ pub(super) fn is_role_at(cursor: &Cursor<'_>, offset: usize) -> bool {
 
 /// Parses the name of a role. As in CockroachDB, it may be written as a string.
 pub(super) fn role_name(cursor: &mut Cursor<'_>) -> Result<Ident> {
-    let Token::SingleQuotedString(name) = cursor.peek_nth(0) else { return cursor.ident() };
-    let name = Ident { value: name.clone(), quoted: true, pos: cursor.pos() };
-    cursor.next();
-    Ok(name)
+    if !cursor.at(Token::String) {
+        return cursor.ident();
+    }
+    Ok(Ident { pos: cursor.pos(), value: cursor.string()?, quoted: true })
 }
 
 pub(super) fn role_spec(cursor: &mut Cursor<'_>) -> Result<RoleSpec> {
@@ -97,7 +95,7 @@ fn role_setting(cursor: &mut Cursor<'_>, role: Option<RoleSpec>) -> Result<State
     // As an unknown variable, it would bring the password into the audit log.
     if name.as_deref() == Some("password") {
         let message = "write ALTER ROLE name PASSWORD 'text', without SET";
-        return Err(ParseError::new(ParseErrorKind::Syntax, message, pos));
+        return Err(ParseError::syntax(message, pos));
     }
     Ok(match (role, database) {
         (None, Some(database)) => {
@@ -148,7 +146,7 @@ fn option(cursor: &mut Cursor<'_>, options: &mut RoleOptions) -> Result<()> {
     };
     if is_repeated {
         let message = "conflicting or redundant options";
-        return Err(ParseError::new(ParseErrorKind::Syntax, message, pos));
+        return Err(ParseError::syntax(message, pos));
     }
     Ok(())
 }
@@ -157,24 +155,11 @@ fn option_value(cursor: &mut Cursor<'_>) -> Result<OptionValue> {
     if cursor.eat_word("NULL") {
         return Ok(OptionValue::Null);
     }
-    let text = match cursor.peek_nth(0) {
-        Token::SingleQuotedString(text) => text.clone(),
-        Token::DollarQuotedString(text) => text.value.clone(),
-        Token::Placeholder(_) => {
-            // The token alone, because an expression could take in the next option.
-            let (token, rest) = (cursor.next(), cursor.take_rest());
-            cursor.replace(vec![token]);
-            let value = cursor.expr()?;
-            cursor.replace(rest);
-            return match value {
-                Expr::Placeholder(number, pos) => Ok(OptionValue::Placeholder(number, pos)),
-                _ => cursor.syntax_here(),
-            };
-        }
-        _ => return cursor.syntax_here(),
-    };
-    cursor.next();
-    Ok(OptionValue::Text(text))
+    let pos = cursor.pos();
+    if cursor.at(Token::Placeholder) {
+        return Ok(OptionValue::Placeholder(cursor.placeholder()?, pos));
+    }
+    Ok(OptionValue::Text(cursor.string()?))
 }
 
 /// Whether the statement has the form `ALTER kind ... OWNER TO role`, with nothing but a name
@@ -184,7 +169,7 @@ pub(super) fn sets_owner(cursor: &Cursor<'_>) -> bool {
     let mut at = if word(2) == "IF" && word(3) == "EXISTS" { 4 } else { 2 };
     at += usize::from(word(at) == "ONLY");
     // A name has at most three parts.
-    while at < 9 && *cursor.peek_nth(at + 1) == Token::Period {
+    while at < 9 && cursor.peek_nth(at + 1) == Token::Period {
         at += 2;
     }
     matches!(word(1).as_str(), "DATABASE" | "SCHEMA" | "TABLE" | "SEQUENCE" | "VIEW" | "TYPE")
@@ -235,7 +220,7 @@ pub(super) fn drop_owned(cursor: &mut Cursor<'_>) -> Result<Statement> {
 /// Whether the statement has the form `ALTER TABLE name AUDIT ...`.
 pub(super) fn audits_table(cursor: &Cursor<'_>) -> bool {
     let word = |at: usize| cursor.peek_nth_word(at).unwrap_or_default();
-    let end = [3, 5, 7].into_iter().find(|at| *cursor.peek_nth(*at) != Token::Period);
+    let end = [3, 5, 7].into_iter().find(|at| cursor.peek_nth(*at) != Token::Period);
     matches!(word(1).as_str(), "TABLE" | "VIEW")
         && end.is_some_and(|at| {
             matches!(word(at).as_str(), "AUDIT" | "EXPERIMENTAL_AUDIT")

@@ -1,14 +1,12 @@
 //! Parsing of the statements on schemas, and of the rename of a database.
 
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use super::role::role_spec;
 use crate::ast::{
     CreateSchema, DropSchema, MovedKind, RenameDatabase, RenameSchema, SetSchema, Statement,
 };
-use crate::convert::Result;
-use crate::error::ParseError;
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// Parses the rest of a statement after `CREATE SCHEMA`.
 pub(super) fn create_schema(cursor: &mut Cursor<'_>) -> Result<Statement> {
@@ -51,7 +49,7 @@ pub(super) fn moved_kind(cursor: &Cursor<'_>) -> Option<MovedKind> {
     let mut at = if word(2) == "IF" && word(3) == "EXISTS" { 4 } else { 2 };
     at += usize::from(word(at) == "ONLY");
     // A name has at most three parts.
-    while at < 9 && *cursor.peek_nth(at + 1) == Token::Period {
+    while at < 9 && cursor.peek_nth(at + 1) == Token::Period {
         at += 2;
     }
     let kind = match word(1).as_str() {

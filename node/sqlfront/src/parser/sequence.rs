@@ -1,16 +1,13 @@
 //! Parsing of CREATE, ALTER and DROP SEQUENCE, and of the options of identity columns.
 
-use sqlparser::parser::Parser;
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use super::rename::rename;
 use crate::ast::{
     AlterSequence, AlteredKind, ColumnChange, ColumnRef, CreateSequence, DropSequence, Identity,
     Persistence, Pos, SequenceOptions, Statement, TableOrIndex,
 };
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// The first words of each unimplemented form of ALTER SEQUENCE.
 const UNSUPPORTED_ACTIONS: [&[&str]; 2] = [&["SET", "LOGGED"], &["SET", "UNLOGGED"]];
@@ -71,7 +68,7 @@ pub(super) fn drop_sequence(cursor: &mut Cursor<'_>) -> Result<Statement> {
 pub(super) fn identity(cursor: &mut Cursor<'_>, always: bool, pos: Pos) -> Result<Identity> {
     let mut identity =
         Identity { always, sequence_name: None, options: SequenceOptions::default(), pos };
-    if !cursor.eat(&Token::LParen) {
+    if !cursor.eat(Token::LParen) {
         return Ok(identity);
     }
     loop {
@@ -81,7 +78,7 @@ pub(super) fn identity(cursor: &mut Cursor<'_>, always: bool, pos: Pos) -> Resul
         } else {
             option(cursor, &mut identity.options)?;
         }
-        if cursor.eat(&Token::RParen) {
+        if cursor.eat(Token::RParen) {
             return Ok(identity);
         }
     }
@@ -121,8 +118,7 @@ pub(super) fn identity_changes(cursor: &mut Cursor<'_>) -> Result<ColumnChange> 
 fn option(cursor: &mut Cursor<'_>, options: &mut SequenceOptions) -> Result<()> {
     let pos = cursor.pos();
     if cursor.eat_word("AS") {
-        let ty = cursor.library(Parser::parse_data_type)?;
-        set_once(&mut options.ty, cursor.converter.type_name(ty)?, pos)
+        set_once(&mut options.ty, cursor.type_name()?, pos)
     } else if cursor.eat_word("INCREMENT") {
         cursor.eat_word("BY");
         set_once(&mut options.increment, cursor.integer()?, pos)
@@ -139,7 +135,7 @@ fn option(cursor: &mut Cursor<'_>, options: &mut SequenceOptions) -> Result<()> 
         set_once(&mut options.start, cursor.integer()?, pos)
     } else if cursor.eat_word("RESTART") {
         let has_value = cursor.eat_word("WITH")
-            || matches!(cursor.peek_nth(0), Token::Number(..) | Token::Plus | Token::Minus);
+            || matches!(cursor.peek_nth(0), Token::Number | Token::Plus | Token::Minus);
         let value = if has_value { Some(cursor.integer()?) } else { None };
         set_once(&mut options.restart, value, pos)
     } else if cursor.eat_word("CACHE") {
@@ -158,7 +154,7 @@ fn option(cursor: &mut Cursor<'_>, options: &mut SequenceOptions) -> Result<()> 
 fn set_once<T>(option: &mut Option<T>, value: T, pos: Pos) -> Result<()> {
     if option.replace(value).is_some() {
         let message = "conflicting or redundant options";
-        return Err(ParseError::new(ParseErrorKind::Syntax, message, pos));
+        return Err(ParseError::syntax(message, pos));
     }
     Ok(())
 }
@@ -167,7 +163,7 @@ fn set_once<T>(option: &mut Option<T>, value: T, pos: Pos) -> Result<()> {
 fn owner(cursor: &mut Cursor<'_>) -> Result<Option<ColumnRef>> {
     let pos = cursor.pos();
     let mut parts = vec![cursor.ident()?];
-    while cursor.eat(&Token::Period) {
+    while cursor.eat(Token::Period) {
         parts.push(cursor.any_ident()?);
     }
     match parts.as_slice() {
@@ -175,7 +171,7 @@ fn owner(cursor: &mut Cursor<'_>) -> Result<Option<ColumnRef>> {
         _ if (2..=4).contains(&parts.len()) => Ok(Some(ColumnRef { parts })),
         _ => {
             let hint = Some("Specify OWNED BY table.column or OWNED BY NONE.".to_owned());
-            let error = ParseError::new(ParseErrorKind::Syntax, "invalid OWNED BY option", pos);
+            let error = ParseError::syntax("invalid OWNED BY option", pos);
             Err(ParseError { hint, ..error })
         }
     }

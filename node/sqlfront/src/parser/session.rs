@@ -1,15 +1,13 @@
 //! Parsing of session and transaction statements, such as SET, RESET, USE, BEGIN and COMMIT.
 
-use sqlparser::tokenizer::Token;
-
 use super::constraint;
 use super::cursor::Cursor;
 use crate::ast::{
     BeginMode, DiscardTarget, Expr, IsolationLevel, Literal, Pos, SetConstraints,
     SetDatabaseDefault, SetScope, SetValue, Statement, TransactionModes,
 };
-use crate::convert::Result;
-use crate::error::ParseError;
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// Parses a session or transaction statement.
 pub(super) fn session(cursor: &mut Cursor<'_>) -> Result<Statement> {
@@ -33,7 +31,7 @@ pub(super) fn session(cursor: &mut Cursor<'_>) -> Result<Statement> {
             Ok(Statement::Begin { start: true, modes: modes(cursor)? })
         }
         "COMMIT" | "END" => {
-            if head == "COMMIT" && cursor.peek_word().as_deref() == Some("PREPARED") {
+            if head == "COMMIT" && cursor.at_word("PREPARED") {
                 return Err(ParseError::unsupported("two-phase commit", cursor.pos()));
             }
             transaction_word(cursor);
@@ -44,7 +42,7 @@ pub(super) fn session(cursor: &mut Cursor<'_>) -> Result<Statement> {
             Ok(Statement::Rollback { chain: chain(cursor)? })
         }
         "ROLLBACK" => {
-            if cursor.peek_word().as_deref() == Some("PREPARED") {
+            if cursor.at_word("PREPARED") {
                 return Err(ParseError::unsupported("two-phase commit", cursor.pos()));
             }
             transaction_word(cursor);
@@ -101,7 +99,7 @@ fn modes(cursor: &mut Cursor<'_>) -> Result<TransactionModes> {
     let mut modes = Vec::new();
     while !cursor.at_end() {
         if !modes.is_empty() {
-            cursor.eat_comma();
+            cursor.eat(Token::Comma);
         }
         modes.push(mode(cursor)?);
     }
@@ -157,7 +155,7 @@ fn set(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if cursor.eat_words(&["CLUSTER", "SETTING"]) {
         let pos = cursor.pos();
         let name = cursor.dotted_name()?;
-        if !cursor.eat_equals() {
+        if !cursor.eat(Token::Eq) {
             cursor.expect_word("TO")?;
         }
         let value = if cursor.eat_word("DEFAULT") { None } else { Some(set_member(cursor)?) };
@@ -184,7 +182,7 @@ fn set(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if cursor.eat_word("TRANSACTION") {
         if cursor.eat_word("SNAPSHOT") {
             // The identifier of a snapshot is its read timestamp.
-            if !matches!(cursor.peek_nth(0), Token::SingleQuotedString(_)) {
+            if !cursor.at(Token::String) {
                 return cursor.syntax_here();
             }
             let modes = vec![BeginMode::AsOf(cursor.expr()?)];
@@ -233,16 +231,16 @@ fn assignment(cursor: &mut Cursor<'_>) -> Result<(String, SetValue)> {
     Ok(if cursor.eat_words(&["TIME", "ZONE"]) {
         let value = if cursor.eat_word("LOCAL") { SetValue::Default } else { set_value(cursor)? };
         ("timezone".to_owned(), value)
-    } else if cursor.peek_word().as_deref() == Some("NAMES") && !assignment_at(cursor, 1) {
+    } else if cursor.at_word("NAMES") && !assignment_at(cursor, 1) {
         cursor.next();
         let value = if cursor.at_end() { SetValue::Default } else { set_value(cursor)? };
         ("client_encoding".to_owned(), value)
-    } else if cursor.peek_word().as_deref() == Some("ROLE") && !assignment_at(cursor, 1) {
+    } else if cursor.at_word("ROLE") && !assignment_at(cursor, 1) {
         cursor.next();
         ("role".to_owned(), set_value(cursor)?)
     } else if cursor.eat_words(&["SESSION", "AUTHORIZATION"]) {
         ("session_authorization".to_owned(), set_value(cursor)?)
-    } else if cursor.peek_word().as_deref() == Some("SCHEMA") && !assignment_at(cursor, 1) {
+    } else if cursor.at_word("SCHEMA") && !assignment_at(cursor, 1) {
         cursor.next();
         ("search_path".to_owned(), set_value(cursor)?)
     } else {
@@ -251,7 +249,7 @@ fn assignment(cursor: &mut Cursor<'_>) -> Result<(String, SetValue)> {
         if cursor.eat_words(&["FROM", "CURRENT"]) {
             return Err(ParseError::unsupported("SET ... FROM CURRENT", pos));
         }
-        if !cursor.eat_equals() {
+        if !cursor.eat(Token::Eq) {
             cursor.expect_word("TO")?;
         }
         (name, set_value(cursor)?)
@@ -268,7 +266,7 @@ fn set_value(cursor: &mut Cursor<'_>) -> Result<SetValue> {
         return Ok(SetValue::Default);
     }
     let mut values = vec![set_member(cursor)?];
-    while cursor.eat_comma() {
+    while cursor.eat(Token::Comma) {
         values.push(set_member(cursor)?);
     }
     Ok(SetValue::Values(values))
@@ -278,7 +276,7 @@ fn set_value(cursor: &mut Cursor<'_>) -> Result<SetValue> {
 fn set_member(cursor: &mut Cursor<'_>) -> Result<Expr> {
     let pos = cursor.pos();
     let word_alone = match cursor.peek_nth(0) {
-        Token::Word(_) => matches!(cursor.peek_nth(1), Token::Comma | Token::EOF),
+        Token::Word => matches!(cursor.peek_nth(1), Token::Comma | Token::End),
         _ => false,
     };
     if word_alone {

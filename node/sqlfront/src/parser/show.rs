@@ -1,12 +1,10 @@
 //! Parsing of SHOW statements.
 
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use super::{backup_argument, grant};
 use crate::ast::{Activity, Pos, RangesTarget, Show, Statement, TableOrIndex};
-use crate::convert::Result;
-use crate::error::ParseError;
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// Parses a SHOW statement.
 pub(super) fn show(cursor: &mut Cursor<'_>) -> Result<Statement> {
@@ -128,7 +126,7 @@ fn create(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
     }
     // `SHOW CREATE ALL TABLES` and the other kinds of object.
     let kind = cursor.peek_word().unwrap_or_default();
-    let named = cursor.peek_nth(1) != &Token::EOF;
+    let named = cursor.peek_nth(1) != Token::End;
     if named
         && matches!(
             kind.as_str(),
@@ -237,7 +235,7 @@ fn jobs(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
         Some("FOR") if many => "FOR SCHEDULES",
         _ if cursor.subquery_follows() => "with a query",
         _ if many => return Ok(Show::Jobs(None)),
-        _ if matches!(cursor.peek_nth(0), Token::Placeholder(_)) => "with a parameter",
+        _ if cursor.at(Token::Placeholder) => "with a parameter",
         _ => return Ok(Show::Jobs(Some(cursor.integer()?))),
     };
     let object = if many { "JOBS" } else { "JOB" };
@@ -280,7 +278,7 @@ fn range_options(cursor: &mut Cursor<'_>) -> Result<Vec<String>> {
             if !options.contains(&option) {
                 options.push(option);
             }
-            if !cursor.eat_comma() {
+            if !cursor.eat(Token::Comma) {
                 break;
             }
         }

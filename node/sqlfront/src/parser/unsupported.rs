@@ -2,7 +2,7 @@
 
 use super::cursor::Cursor;
 use crate::ast::{Pos, Statement, Unsupported};
-use crate::convert::Result;
+use crate::error::Result;
 
 /// The first keywords of unimplemented PostgreSQL and CockroachDB statements, with optional hints.
 const HEADS: &[(&str, Option<&str>)] = &[

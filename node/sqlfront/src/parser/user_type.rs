@@ -1,27 +1,23 @@
 //! Parsing of CREATE, ALTER and DROP TYPE.
 
-use sqlparser::parser::Parser;
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use crate::ast::{Expr, LabelPlace, Literal, Pos, Statement, TypeAction, TypeStatement};
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 fn statement(statement: TypeStatement) -> Statement {
     Statement::Type(Box::new(statement))
 }
 
 fn label(cursor: &mut Cursor<'_>) -> Result<String> {
-    if matches!(cursor.peek_nth(0), Token::Word(_) | Token::Number(..)) {
+    if matches!(cursor.peek_nth(0), Token::Word | Token::Number) {
         return cursor.syntax_here();
     }
-    let value = cursor.library(Parser::parse_value)?;
-    match cursor.converter.expr(sqlparser::ast::Expr::Value(value))? {
+    match cursor.value()? {
         Expr::Literal(Literal::String(text), _) => Ok(text),
         other => {
             let message = "an enum label must be a string constant";
-            Err(ParseError::new(ParseErrorKind::Syntax, message, other.pos()))
+            Err(ParseError::syntax(message, other.pos()))
         }
     }
 }
@@ -33,10 +29,10 @@ pub(super) fn create_type(cursor: &mut Cursor<'_>, start: Pos) -> Result<Stateme
     if !cursor.eat_words(&["AS", "ENUM"]) {
         return Err(ParseError::unsupported("CREATE TYPE other than AS ENUM", start));
     }
-    cursor.expect_open_paren()?;
-    let is_empty = *cursor.peek_nth(0) == Token::RParen;
+    cursor.expect(Token::LParen)?;
+    let is_empty = cursor.peek_nth(0) == Token::RParen;
     let labels = if is_empty { Vec::new() } else { cursor.comma_separated(label)? };
-    cursor.expect_close_paren()?;
+    cursor.expect(Token::RParen)?;
     Ok(statement(TypeStatement::Create { name, if_not_exists, labels }))
 }
 

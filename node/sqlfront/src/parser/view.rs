@@ -1,15 +1,13 @@
 //! Parsing of CREATE, ALTER and DROP VIEW.
 
 use super::cursor::Cursor;
-use super::prepass;
 use crate::ast::{
     CreateView, Cte, DataStatement, Distinct, Ident, ObjectName, Pos, Query, QueryBody, Select,
     SelectItem, Statement, TableAlias, TableExpr, TableRef, ViewAction, ViewOptions, ViewStatement,
     With,
 };
-use crate::convert::Result;
-use crate::error::{ParseError, ParseErrorKind};
-use crate::source::is_word;
+use crate::error::{ParseError, Result};
+use crate::lexer::Token;
 
 /// The words that can come between CREATE and VIEW.
 const QUALIFIERS: [&str; 7] =
@@ -35,7 +33,7 @@ pub(super) fn create_view(cursor: &mut Cursor<'_>, start: Pos) -> Result<Stateme
     cursor.expect_word("VIEW")?;
     let if_not_exists = !or_replace && cursor.eat_words(&["IF", "NOT", "EXISTS"]);
     let name = cursor.object_name()?;
-    let has_columns = is_recursive || cursor.at_open_paren();
+    let has_columns = is_recursive || cursor.at(Token::LParen);
     let columns = if has_columns { cursor.paren_idents()? } else { Vec::new() };
     let options =
         if cursor.eat_word("WITH") { options(cursor, false)? } else { ViewOptions::default() };
@@ -63,7 +61,7 @@ fn options(cursor: &mut Cursor<'_>, resets: bool) -> Result<ViewOptions> {
 
 fn option(cursor: &mut Cursor<'_>, resets: bool) -> Result<(Ident, bool)> {
     let name = cursor.any_ident()?;
-    let text = (!resets && cursor.eat_equals()).then(|| cursor.setting_text()).transpose()?;
+    let text = (!resets && cursor.eat(Token::Eq)).then(|| cursor.setting_text()).transpose()?;
     let value = match text.map(|it| it.to_lowercase()).as_deref() {
         None => !resets,
         Some("true" | "t" | "on" | "yes" | "1") => true,
@@ -71,26 +69,17 @@ fn option(cursor: &mut Cursor<'_>, resets: bool) -> Result<(Ident, bool)> {
         Some(_) if !name.as_str().starts_with("security_") => false,
         Some(other) => {
             let message = format!("invalid value for boolean option \"{name}\": {other}");
-            return Err(ParseError::new(ParseErrorKind::Syntax, message, name.pos));
+            return Err(ParseError::syntax(message, name.pos));
         }
     };
     Ok((name, value))
 }
 
 fn query(cursor: &mut Cursor<'_>) -> Result<Box<Query>> {
-    let (pos, tokens) = (cursor.pos(), cursor.take_rest());
-    let has_check = matches!(tokens.as_slice(), [.., check, option]
-        if is_word(&check.token, "CHECK") && is_word(&option.token, "OPTION"));
-    if has_check {
-        return Err(ParseError::unsupported("WITH CHECK OPTION", pos));
+    let query = cursor.top_query()?;
+    if cursor.at_word("WITH") && cursor.has_ahead("CHECK") {
+        return Err(ParseError::unsupported("WITH CHECK OPTION", cursor.pos()));
     }
-    cursor.replace(tokens);
-    let starts =
-        matches!(cursor.peek_word().as_deref(), Some("SELECT" | "VALUES" | "WITH" | "TABLE"));
-    if !starts && !cursor.at_open_paren() {
-        return cursor.syntax_here();
-    }
-    let Statement::Query(query) = prepass::delegate(cursor)? else { return cursor.syntax_here() };
     Ok(query)
 }
 

@@ -1,10 +1,9 @@
 //! Parsing of CONFIGURE ZONE and of zone targets.
 
-use sqlparser::tokenizer::Token;
-
 use super::cursor::Cursor;
 use crate::ast::{ConfigureZone, Pos, Statement, TableOrIndex, ZoneAction, ZoneField, ZoneTarget};
-use crate::convert::Result;
+use crate::error::Result;
+use crate::lexer::Token;
 
 /// Whether `CONFIGURE` is the word `offset` tokens ahead.
 pub(super) fn is_configure_at(cursor: &Cursor<'_>, offset: usize) -> bool {
@@ -26,9 +25,9 @@ pub(super) fn target(cursor: &mut Cursor<'_>) -> Result<ZoneTarget> {
             cursor.expect_word("INDEX")?;
         }
         let table = cursor.object_name()?;
-        let at = cursor.eat(&Token::AtSign);
-        let every_index = at && cursor.eat(&Token::Mul);
-        let index = if at && !every_index { Some(cursor.ident()?) } else { None };
+        let every_index = cursor.eat_word("@*") || cursor.eat_words(&["@", "*"]);
+        let has_index = !every_index && cursor.eat(Token::AtSign);
+        let index = has_index.then(|| cursor.ident()).transpose()?;
         return Ok(ZoneTarget::Partition { name, of: TableOrIndex { table, index }, every_index });
     }
     let is_table = cursor.eat_word("TABLE");
@@ -53,7 +52,7 @@ pub(super) fn configure(
     cursor.expect_word("ZONE")?;
     let action = if cursor.eat_word("DISCARD") {
         ZoneAction::Discard
-    } else if cursor.eat_equals() || cursor.eat_word("TO") {
+    } else if cursor.eat(Token::Eq) || cursor.eat_word("TO") {
         if cursor.eat_word("NULL") { ZoneAction::Discard } else { ZoneAction::Yaml(cursor.expr()?) }
     } else {
         cursor.expect_word("USING")?;
@@ -67,13 +66,13 @@ fn fields(cursor: &mut Cursor<'_>) -> Result<ZoneAction> {
     loop {
         let pos = cursor.pos();
         let name = cursor.dotted_name()?;
-        if !cursor.eat_equals() {
+        if !cursor.eat(Token::Eq) {
             return cursor.syntax_here();
         }
         let copied = cursor.eat_words(&["COPY", "FROM", "PARENT"]);
         let value = if copied { None } else { Some(cursor.expr()?) };
         fields.push(ZoneField { name, pos, value });
-        if !cursor.eat_comma() {
+        if !cursor.eat(Token::Comma) {
             return Ok(ZoneAction::Set(fields));
         }
     }

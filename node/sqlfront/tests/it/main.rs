@@ -163,6 +163,11 @@ fn deep_nesting_is_an_error_not_a_crash() {
         around("EXISTS (SELECT ", "1", ")"),
         around("CAST(", "1", " AS int)"),
         "EXPLAIN ".repeat(deep),
+        format!("SELECT {}1{}", "(".repeat(90), format!("{})", " + 1".repeat(90)).repeat(90)),
+        format!("SELECT 1 GROUP BY {}", "GROUPING SETS (".repeat(deep)),
+        "WITH w AS (".repeat(deep),
+        "INSERT INTO t ".repeat(deep),
+        "SELECT * FROM [SHOW RANGE FROM TABLE t FOR ROW ((".repeat(deep),
         format!("CREATE INDEX ON t ({}a{})", "f(".repeat(deep), ")".repeat(deep)),
         format!(
             "INSERT INTO t VALUES (1) ON CONFLICT (a) WHERE {}b DO NOTHING",

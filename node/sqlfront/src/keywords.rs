@@ -84,6 +84,9 @@ pub const RESERVED: [&str; 77] = [
     "with",
 ];
 
+/// The fields that can restrict the type INTERVAL.
+pub(crate) const INTERVAL_FIELDS: [&str; 6] = ["year", "month", "day", "hour", "minute", "second"];
+
 /// The length of the longest reserved word.
 const LENGTH_MAX: usize = 17;
 
@@ -92,8 +95,8 @@ pub fn is_reserved(word: &str) -> bool {
     if word.len() > LENGTH_MAX {
         return false;
     }
-    let word = word.to_ascii_lowercase();
-    RESERVED.binary_search(&word.as_str()).is_ok()
+    let lower = || word.bytes().map(|byte| byte.to_ascii_lowercase());
+    RESERVED.binary_search_by(|reserved| reserved.bytes().cmp(lower())).is_ok()
 }
 
 /// The words that PostgreSQL accepts without quotes as names of functions and types only.
