@@ -11,7 +11,7 @@ use super::{
     QueryBody, Select, SelectItem, SetOp, Subscript, TableAlias, TableExpr, TypeModifiers,
     TypeName, UnaryOp, WindowSpec,
 };
-use crate::keywords::{is_function_keyword, is_keyword, is_reserved};
+use crate::keywords::{INTERVAL_FIELDS, is_function_keyword, is_keyword, is_reserved};
 
 impl Display for Ident {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -219,13 +219,7 @@ impl Expr {
                 }
                 f.write_str(" END")
             }
-            Expr::Cast { expr, ty, .. } => match expr.as_ref() {
-                // Other operands use CAST, because `-1::int8` would parse as `-(1::int8)`.
-                Expr::Literal(..) | Expr::Column(_) | Expr::Placeholder(..) => {
-                    write!(f, "{expr}::{ty}")
-                }
-                expr => write!(f, "CAST({expr} AS {ty})"),
-            },
+            Expr::Cast { expr, ty, .. } => cast(f, expr, ty),
             Expr::Collate { expr, collation, .. } => {
                 write!(f, "{} COLLATE {collation}", Operand(expr))
             }
@@ -274,6 +268,22 @@ impl Expr {
             Expr::Field { expr, field } => write!(f, "({expr}).{field}"),
             _ => Ok(()),
         }
+    }
+}
+
+fn cast(f: &mut Formatter<'_>, expr: &Expr, ty: &TypeName) -> fmt::Result {
+    match (expr, &ty.modifiers) {
+        // A unit such as `days` is valid only in a literal. After a type it would be an alias.
+        (_, TypeModifiers::IntervalFields(units, None))
+            if !units.split(" to ").all(|unit| INTERVAL_FIELDS.contains(&unit)) =>
+        {
+            write!(f, "INTERVAL {expr} {units}")
+        }
+        (Expr::Literal(..) | Expr::Column(_) | Expr::Placeholder(..), _) => {
+            write!(f, "{expr}::{ty}")
+        }
+        // `-1::int8` would parse as `-(1::int8)`.
+        _ => write!(f, "CAST({expr} AS {ty})"),
     }
 }
 
