@@ -90,7 +90,7 @@ impl PgServer {
         if owner == self.registry.node() {
             return self.cancel_local(process_id, &secret);
         }
-        self.node.forward_cancel(owner, process_id, secret).await
+        self.node.runtime.forward_cancel(owner, process_id, secret).await
     }
 
     /// Returns the number of open connections.

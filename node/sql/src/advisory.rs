@@ -28,8 +28,8 @@ use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 
 use crate::kv::{Batch, txn_error};
-use crate::node::SqlNode;
 use crate::plan::AdvisoryMode;
+use crate::runtime::NodeRuntime;
 use crate::timer::Timer;
 
 /// A request for a lock.
@@ -149,7 +149,11 @@ impl LockRequest {
     }
 
     /// Whether nobody has the exclusive lock. With `waits`, waits for that.
-    async fn is_free(&self, node: &SqlNode, waits: bool) -> std::result::Result<bool, TxnError> {
+    async fn is_free(
+        &self,
+        node: &NodeRuntime,
+        waits: bool,
+    ) -> std::result::Result<bool, TxnError> {
         let mut probe = begin(node);
         let mut batch = Batch::new();
         batch.get_locked(self.key.clone(), LockStrength::LockShared, false);
@@ -159,7 +163,7 @@ impl LockRequest {
     }
 }
 
-fn begin(node: &SqlNode) -> Txn {
+fn begin(node: &NodeRuntime) -> Txn {
     node.txns.begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() })
 }
 
@@ -185,7 +189,7 @@ impl AdvisoryLocks {
     /// is the session's transaction.
     pub(crate) async fn lock(
         &self,
-        node: &SqlNode,
+        node: &NodeRuntime,
         own: &mut Txn,
         request: &LockRequest,
     ) -> Result<bool> {
@@ -400,7 +404,7 @@ impl TxnDeadline for AdvisoryLocks {
 /// Takes the shared lock in `txn`, and returns the key of its intent. With `is_exclusive`, the
 /// session already has the exclusive lock.
 async fn lock_shared(
-    node: &SqlNode,
+    node: &NodeRuntime,
     txn: &mut Txn,
     request: &LockRequest,
     is_exclusive: bool,

@@ -15,7 +15,7 @@ use prost::Message as _;
 use crate::audit_log::AuditStream;
 use crate::catalog::{CatalogData, Descriptor, Draft};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// The author of a change.
 #[derive(Clone, Debug, Default)]
@@ -77,7 +77,7 @@ impl AuditEvent {
     }
 
     /// Returns the key and value of its row in the event log.
-    pub(crate) fn row(&self, node: &SqlNode) -> (Key, Bytes) {
+    pub(crate) fn row(&self, node: &NodeRuntime) -> (Key, Bytes) {
         let (now, id) = (node.clock.now(), node.env.random_u64());
         let event = Event {
             at: Some(now.into()),
@@ -90,14 +90,14 @@ impl AuditEvent {
     }
 
     /// Adds the event to the audit log.
-    pub(crate) fn log(&self, node: &SqlNode) {
+    pub(crate) fn log(&self, node: &NodeRuntime) {
         let record = Json::Object(self.fields(node.clock.wall_nanos())).to_string();
         node.audit_log.push(AuditStream::Trail, &record);
     }
 
     /// Like [`Self::log`], for a change that the node's log mentions too. `Debug` escapes the
     /// users' text there, so that it cannot forge a line.
-    pub(crate) fn log_change(&self, node: &SqlNode) {
+    pub(crate) fn log_change(&self, node: &NodeRuntime) {
         let Self { kind, actor: Actor { user, address }, details } = self;
         let texts = details.iter().filter_map(|(field, value)| match value {
             Json::String(text) => Some((field, text)),
@@ -141,7 +141,7 @@ impl ChangedNames {
     }
 }
 
-impl SqlNode {
+impl NodeRuntime {
     /// Sends writes to the system range together with their event, if they have one.
     pub(crate) async fn send_audited(
         &self,

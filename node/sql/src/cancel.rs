@@ -9,7 +9,7 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use crate::activity::{CancelTarget, format_id, node_of};
 use crate::catalog::{Need, Rights};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// The number of low bits of a backend's process id that number a node's sessions. The node id is
 /// above them.
@@ -23,7 +23,7 @@ fn no_response(what: &str, node: NodeId, reason: &str) -> SqlError {
     SqlError::new(SqlState::SYSTEM_ERROR, format!("{what}{node} does not answer: {reason}"))
 }
 
-impl SqlNode {
+impl NodeRuntime {
     /// Cancels a statement or session, and returns whether it was found.
     pub(crate) async fn cancel_as(&self, rights: &Rights, target: CancelTarget) -> Result<bool> {
         if !rights.is_admin() {

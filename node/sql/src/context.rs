@@ -15,19 +15,19 @@ use crate::catalog::{CatalogData, Object, Rights, Snapshot, VirtualDesc};
 use crate::expr::Env;
 use crate::memory::SessionMemory;
 use crate::named::{CursorList, NamedStatements};
-use crate::node::SqlNode;
 use crate::plan::Column;
+use crate::runtime::NodeRuntime;
 use crate::schema_txn::SchemaTxn;
 use crate::sequences::SessionSequences;
 
 /// The session state that statements can read.
 #[derive(Clone)]
 pub(crate) struct SessionInfo {
-    pub(crate) node: Arc<SqlNode>,
+    pub(crate) node: Arc<NodeRuntime>,
     pub(crate) env: Env,
     /// The memory pool from which the session's statements reserve.
     pub(crate) memory: Arc<SessionMemory>,
-    pub(crate) tables: &'static SystemTables,
+    pub(crate) tables: Arc<dyn SystemTables>,
     pub(crate) effects: Arc<SessionEffects>,
 }
 
@@ -114,16 +114,7 @@ impl SessionInfo {
     }
 
     /// Creates the state for a job, which has no session and reads no virtual table.
-    pub(crate) fn of_job(node: &Arc<SqlNode>, catalog: Arc<CatalogData>) -> Self {
-        fn unavailable() -> SqlError {
-            SqlError::internal("a job read a virtual table")
-        }
-        static NO_TABLES: SystemTables = SystemTables {
-            find: |_, _, _| None,
-            rows: |_, _, _| Box::pin(async { Err(unavailable()) }),
-            show_columns: |_| Err(unavailable()),
-            show_rows: |_, _, _| Box::pin(async { Err(unavailable()) }),
-        };
+    pub(crate) fn of_job(node: &Arc<NodeRuntime>, catalog: Arc<CatalogData>) -> Self {
         let mut env = node.neutral_env.clone();
         env.format.enums = Some(Arc::clone(&catalog) as _);
         env.catalog = Some(catalog);
@@ -133,7 +124,7 @@ impl SessionInfo {
             node: Arc::clone(node),
             env,
             memory: node.background_memory(),
-            tables: &NO_TABLES,
+            tables: Arc::new(NoTables),
             effects: Arc::default(),
         }
     }
@@ -150,15 +141,60 @@ pub(crate) struct KeyValues {
     pub(crate) values: Vec<Datum>,
 }
 
-/// Callbacks for virtual tables and SHOW. Computing their rows needs the analyzer, so they live in
-/// a higher layer and the session passes them down.
-pub(crate) struct SystemTables {
-    /// Finds a virtual table by database, schema and name.
-    pub(crate) find: fn(&str, Option<&str>, &str) -> Option<VirtualDesc>,
-    pub(crate) rows:
-        for<'a> fn(&'a SessionInfo, &'a VirtualDesc, &'a [KeyValues]) -> FetchedRows<'a>,
-    pub(crate) show_columns: fn(&Show) -> Result<Vec<Column>>,
-    pub(crate) show_rows: for<'a> fn(&'a SessionInfo, &'a Show, Params<'a>) -> FetchedRows<'a>,
+/// The names and columns of virtual tables and SHOW.
+pub(crate) trait SystemSchema: Send + Sync {
+    /// Finds a virtual table.
+    fn find(&self, database: &str, schema: Option<&str>, name: &str) -> Option<VirtualDesc>;
+
+    /// Returns the columns of a SHOW.
+    fn show_columns(&self, show: &Show) -> Result<Vec<Column>>;
+}
+
+/// The rows of virtual tables and SHOW. They come from all services, so the session passes them
+/// down.
+pub(crate) trait SystemTables: SystemSchema {
+    /// Computes the rows of a virtual table.
+    fn rows<'a>(
+        &'a self,
+        info: &'a SessionInfo,
+        table: &'a VirtualDesc,
+        keys: &'a [KeyValues],
+    ) -> FetchedRows<'a>;
+
+    /// Computes the rows of a SHOW.
+    fn show_rows<'a>(
+        &'a self,
+        info: &'a SessionInfo,
+        show: &'a Show,
+        params: Params<'a>,
+    ) -> FetchedRows<'a>;
+}
+
+/// The virtual tables of a job, which has none.
+struct NoTables;
+
+fn no_tables<T>() -> Result<T> {
+    Err(SqlError::internal("a job read a virtual table"))
+}
+
+impl SystemSchema for NoTables {
+    fn find(&self, _: &str, _: Option<&str>, _: &str) -> Option<VirtualDesc> {
+        None
+    }
+
+    fn show_columns(&self, _: &Show) -> Result<Vec<Column>> {
+        no_tables()
+    }
+}
+
+impl SystemTables for NoTables {
+    fn rows(&self, _: &SessionInfo, _: &VirtualDesc, _: &[KeyValues]) -> FetchedRows<'_> {
+        Box::pin(async { no_tables() })
+    }
+
+    fn show_rows(&self, _: &SessionInfo, _: &Show, _: Params<'_>) -> FetchedRows<'_> {
+        Box::pin(async { no_tables() })
+    }
 }
 
 /// The parameters of the running statement, for expressions that are analyzed only when it runs.

@@ -61,23 +61,25 @@ mod audit_log;
 mod backup;
 mod cancel;
 pub mod catalog;
+mod cluster_settings;
 mod context;
+mod edit_key;
 mod encoding;
 mod exec;
+mod export_cursor;
 mod expr;
 mod func;
 mod jobs;
 mod kv;
 mod limits;
 mod memory;
-mod migration;
 mod named;
 mod node;
 mod plan;
 mod planted;
 mod program;
 mod ranges;
-mod rate_limiter;
+mod runtime;
 mod schema;
 mod schema_txn;
 mod sequences;
@@ -87,17 +89,16 @@ mod tables;
 mod temp;
 mod timer;
 mod upgrade;
-mod verification_queue;
 mod yield_budget;
 
 pub use activity::{CancelFlag, CancelTarget, SqlPeers, WriteFlag};
 pub use audit::Actor;
 pub use audit_log::{AuditBatch, AuditLog, AuditStream};
 pub use backup::{
-    BackupHealth, BackupMode, BackupScope, BackupSpec, KeepProtected, Protections, ScheduleTask,
-    backup_error, backup_info,
+    BackupHealth, BackupMode, BackupScope, BackupSpec, BackupStatus, Backups, KeepProtected,
+    Protections, RestoreOptions, RestoreSpec, RestoreTargets, ScheduleTask, backup_error,
+    backup_info,
 };
-pub use backup::{RestoreOptions, RestoreSpec, RestoreTargets};
 pub use cancel::PID_SESSION_BITS;
 pub use crdb_backup::Destinations;
 pub use crdb_sqlfront::ast::SystemPrivilege;
@@ -105,17 +106,17 @@ pub use crdb_value::{
     ArrayValue, Category, Datum, Decimal, ErrorFields, FormatSettings, Interval, Json,
     RelationNames, Result, Row, SqlError, SqlState, SqlType, TypeSpec,
 };
-pub use jobs::{BackupStatus, JobCommand, JobInfo};
+pub use jobs::{JobCommand, JobInfo, JobRegistry};
 pub use limits::Limits;
 pub use memory::HeldMemory;
-pub use migration::Migration;
 pub use named::CursorDesc;
-pub use node::{SqlNode, SqlNodeConfig};
+pub use node::SqlNode;
 pub use plan::{Column, Prepared};
 pub use planted::PlantedSqlBug;
 pub use ranges::RangeInfo;
 pub use ranges::inventory::{Inventory, InventoryObject, ObjectKind};
-pub use schema::{ConformanceReport, Login, ZoneAuthor, ZoneReport};
+pub use runtime::{NodeRuntime, SqlNodeConfig};
+pub use schema::{ConformanceReport, Login, SchemaChanger, ZoneAuthor, ZoneReport};
 pub use session::{
     CopyGuard, CopyIn, CopyLines, CopyOut, Effect, ExecResult, Execution, Notice, PortalRows,
     RemainingRows, ResultRights, Session, SessionArgs, Severity, TransactionStatus,
@@ -123,4 +124,4 @@ pub use session::{
 pub use statement_stats::Latencies;
 pub use temp::{MemoryTempStorage, TempBlock, TempStorage, TempUsage};
 pub use timer::Timer;
-pub use upgrade::Finalization;
+pub use upgrade::{Finalization, Migration, Upgrader};

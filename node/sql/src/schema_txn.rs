@@ -34,11 +34,11 @@ use crate::catalog::role::{Power, RoleId};
 use crate::catalog::{CatalogData, Descriptor, Draft, LockMode, SchemaLock, Snapshot};
 use crate::jobs::DroppedKeys;
 use crate::kv::retry_error;
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// The schema changes and table locks of a transaction.
 pub(crate) struct SchemaTxn {
-    pub(crate) node: Arc<SqlNode>,
+    pub(crate) node: Arc<NodeRuntime>,
     pub(crate) session: u128,
     pub(crate) state: Mutex<SchemaState>,
     /// The KV transaction, while a schema change runs.
@@ -94,7 +94,7 @@ impl Staged {
     }
 
     /// Records the changes that `kept` lacks. The transaction's statements may have used them.
-    fn log_uncommitted(&self, kept: &Self, node: &SqlNode) {
+    fn log_uncommitted(&self, kept: &Self, node: &NodeRuntime) {
         let events = self.events.iter().skip(kept.events.len());
         for event in events.chain(self.ddl_events.iter().skip(kept.ddl_events.len())) {
             event.clone().uncommitted().log(node);
@@ -141,7 +141,7 @@ impl SchemaState {
     }
 
     /// Restores the work as it was at a savepoint.
-    pub(crate) fn roll_back(&mut self, saved: Arc<Staged>, node: &SqlNode) {
+    pub(crate) fn roll_back(&mut self, saved: Arc<Staged>, node: &NodeRuntime) {
         self.staged.log_uncommitted(&saved, node);
         let undone = std::mem::replace(&mut self.staged, saved);
         let reserved = || self.staged.locks.iter().filter(|it| it.mode() == LockMode::Ids);
@@ -161,7 +161,7 @@ impl SchemaState {
 }
 
 impl SchemaTxn {
-    pub(crate) fn new(node: Arc<SqlNode>, session: u128) -> Arc<Self> {
+    pub(crate) fn new(node: Arc<NodeRuntime>, session: u128) -> Arc<Self> {
         Arc::new(Self { node, session, state: Mutex::default(), loan: Default::default() })
     }
 

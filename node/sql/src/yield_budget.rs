@@ -21,20 +21,20 @@ use crdb_value::Result;
 
 use crate::activity::CancelFlag;
 use crate::limits::Limits;
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// The maximum number of rows between clock checks. A check costs as much as one or two cheap rows.
 const STEP_MAX: usize = 64;
 
 /// Counts a statement's work and yields to other tasks after each time slice.
 pub(crate) struct YieldBudget<'a> {
-    node: &'a SqlNode,
+    node: &'a NodeRuntime,
     cancel: &'a CancelFlag,
     slice: Slice,
 }
 
 impl<'a> YieldBudget<'a> {
-    pub(crate) fn new(node: &'a SqlNode, cancel: &'a CancelFlag) -> Self {
+    pub(crate) fn new(node: &'a NodeRuntime, cancel: &'a CancelFlag) -> Self {
         Self { node, cancel, slice: Slice::begin(node.clock.wall_nanos(), 1) }
     }
 

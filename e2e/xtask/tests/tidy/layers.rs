@@ -9,21 +9,23 @@ use crate::text::{files, none, root};
 type Layers = &'static [&'static [&'static str]];
 
 const SQL: &[&[&str]] = &[
-    &["limits", "migration", "planted", "rate_limiter", "timer", "verification_queue"],
+    &["limits", "planted", "timer"],
     &["audit_log", "kv", "memory"],
     &["catalog", "encoding"],
     &["expr", "func"],
     &["program"],
     &["plan", "temp"],
     &["activity", "statement_stats"],
-    &["node"],
-    &["advisory", "audit", "cancel", "jobs", "named", "sequences"],
+    &["jobs"],
+    &["runtime"],
+    &["advisory", "audit", "cancel", "cluster_settings", "edit_key", "named", "sequences"],
     &["schema_txn"],
-    &["context", "ranges", "upgrade", "yield_budget"],
+    &["context", "export_cursor", "ranges", "upgrade", "yield_budget"],
     &["analyze"],
     &["exec"],
     &["schema"],
     &["backup"],
+    &["node"],
     &["tables"],
     &["session"],
 ];

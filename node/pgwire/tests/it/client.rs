@@ -516,7 +516,7 @@ async fn a_transaction_is_retried_after_a_conflict_at_commit() {
     let rows = second.query("SELECT b FROM t ORDER BY a", &[]).await.unwrap();
     let values: Vec<i64> = rows.iter().map(|row| row.get(0)).collect();
     assert_eq!(values, [11, 20]);
-    assert!(node.sql.auto_retries() >= 2);
+    assert!(node.sql.runtime.auto_retries() >= 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -675,7 +675,7 @@ async fn a_copy_is_one_statement_until_it_is_cancelled() {
     let sink = copier.copy_in::<_, bytes::Bytes>("COPY t FROM STDIN").await.unwrap();
     let copies = "FROM crdb_internal.node_queries WHERE query LIKE 'COPY%'";
     wait_for_rows(&operator, &format!("SELECT query {copies}"), &["COPY t FROM STDIN"]).await;
-    assert_eq!(node.sql.activity_counts().0, 1);
+    assert_eq!(node.sql.runtime.activity_counts().0, 1);
     operator.simple_query(&format!("CANCEL QUERIES SELECT query_id {copies}")).await.unwrap();
     let mut sink = Box::pin(sink);
     let error = sink.as_mut().finish().await.unwrap_err();

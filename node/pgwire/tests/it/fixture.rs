@@ -105,16 +105,16 @@ impl Timer for TestTimer {
 }
 
 async fn heartbeat(sql: &SqlNode, gate: &Gate, clock: &Clock) {
-    sql.catalog().adopt_latest().await.expect("the catalog can be read");
+    sql.runtime.catalog().adopt_latest().await.expect("the catalog can be read");
     let record = LivenessRecord {
         node: NodeId(1),
         epoch: 1,
         expiration: clock.now().add_nanos(u64::try_from(VALIDITY.as_nanos()).expect("short")),
-        min_catalog_version_in_use: sql.catalog().min_version_in_use(),
+        min_catalog_version_in_use: sql.runtime.catalog().min_version_in_use(),
         ..LivenessRecord::default()
     };
     put(&gate.local, layout::liveness_key(record.node), record.encode());
-    sql.set_liveness_expiration(record.expiration);
+    sql.runtime.set_liveness_expiration(record.expiration);
 }
 
 fn put(local: &LocalSender, key: bytes::Bytes, value: bytes::Bytes) {
@@ -165,7 +165,7 @@ pub(crate) async fn node_with(config: Config, limits: Limits) -> Node {
     let mut cleaning = Box::pin(async move { cleaner.run_cleanup().await });
     assert!(futures::poll!(&mut cleaning).is_pending(), "the cleanup task waits for jobs");
     tasks.spawn(cleaning);
-    let sql = SqlNode::new(SqlNodeConfig {
+    let sql_config = SqlNodeConfig {
         audit_log: crdb_sql::AuditLog::default(),
         node_id: NodeId(1),
         cluster_id: "00000000-0000-4000-8000-000000000001".to_owned(),
@@ -179,8 +179,8 @@ pub(crate) async fn node_with(config: Config, limits: Limits) -> Node {
         temp_bytes: 256 << 20,
         limits,
         settings: Arc::default(),
-        destinations: crdb_sql::Destinations::in_memory(),
-    });
+    };
+    let sql = SqlNode::new(sql_config, crdb_sql::Destinations::in_memory());
     let parts = (Arc::downgrade(&sql), Arc::downgrade(&gate), clock.clone());
     assert!(timer.0.set(parts).is_ok(), "the timer is set once");
     heartbeat(&sql, &gate, &clock).await;

@@ -89,7 +89,7 @@ async fn error_of(stream: &mut TcpStream) -> String {
 async fn results_of_any_size_take_little_memory() {
     let (node, _, mut client) = started().await;
     let mut max = 0;
-    let mut watch = || max = node.sql.memory_used().max(max);
+    let mut watch = || max = node.sql.runtime.memory_used().max(max);
 
     let rows = client.query_raw("SELECT k, s FROM t", std::iter::empty::<i32>()).await.unwrap();
     let mut rows = std::pin::pin!(rows);
@@ -140,7 +140,7 @@ async fn results_of_any_size_take_little_memory() {
     }
     assert_eq!(count, ROWS);
     assert!(max <= MEMORY_MAX, "{max} bytes were held");
-    poll_until("all memory is released", async || node.sql.memory_used() == 0).await;
+    poll_until("all memory is released", async || node.sql.runtime.memory_used() == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -150,7 +150,7 @@ async fn statement_timeout_releases_the_locks_of_a_stalled_client() {
     wait_until_locked(&client).await;
     // This waits for the lock, which only the statement timeout releases.
     wait_until_unlocked(&client).await;
-    assert!(node.sql.memory_used() <= MEMORY_MAX);
+    assert!(node.sql.runtime.memory_used() <= MEMORY_MAX);
     let error = error_of(&mut stream).await;
     assert!(error.contains("canceling statement due to statement timeout"), "{error}");
 }
@@ -180,7 +180,7 @@ async fn a_disconnect_during_a_result_releases_locks_and_memory() {
     drop(stream);
     wait_until_unlocked(&client).await;
     poll_until("the session ends", async || node.server.connections() == 1).await;
-    assert_eq!(node.sql.memory_used(), 0);
+    assert_eq!(node.sql.runtime.memory_used(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -132,7 +132,7 @@ impl Node {
     /// Whether the meta range shows that every range keeps a quorum without `nodes`.
     pub async fn survives_loss_of(&self, nodes: &[u32]) -> bool {
         let Some(member) = self.slot.member() else { return false };
-        let Ok(ranges) = member.sql.range_descriptors().await else { return false };
+        let Ok(ranges) = member.sql.runtime.range_descriptors().await else { return false };
         ranges.iter().all(|range| has_quorum(range, |node| !nodes.contains(&node.get())))
     }
 

@@ -93,7 +93,7 @@ pub trait SqlPeers: Send + Sync + 'static {
         query: CatalogUsersQuery,
     ) -> BoxFuture<'_, Result<Vec<String>, String>>;
 
-    /// Calls [`SqlNode::serve_task`](crate::SqlNode::serve_task) on a node, which may be this one.
+    /// Calls [`NodeRuntime::serve_task`](crate::NodeRuntime::serve_task) on a node, which may be this one.
     /// It waits for as long as the node is live, and dropping it cancels the task.
     fn run_task(&self, node: NodeId, task: Bytes) -> BoxFuture<'_, Result<Bytes, String>>;
 }

@@ -16,9 +16,8 @@ use super::row_security::PolicyUse;
 use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn, table_scope};
 use super::select::plan_srfs;
 use super::sequence::sequence_relation;
-use crate::catalog::TableDesc;
-use crate::catalog::VirtualVisibility;
 use crate::catalog::acl::{SELECT, UPDATE};
+use crate::catalog::{TableDesc, VirtualVisibility};
 use crate::expr::CmpOp;
 use crate::plan::{Join, JoinKind, LateralJoin, Plan, ShowPlan, with_condition};
 
@@ -187,7 +186,7 @@ impl Analyzer<'_> {
 
     /// Plans `[SHOW ...]` as a table.
     fn show_source(&mut self, source: &ast::ShowSource) -> Result<(Plan, Scope)> {
-        let columns = (self.info.tables.show_columns)(&source.show)?;
+        let columns = self.info.tables.show_columns(&source.show)?;
         self.needs.add_virtual_table(VirtualVisibility::ByTables);
         let named = columns.into_iter().map(|column| {
             ScopeColumn::new(None, column.name, TypeSpec { ty: column.ty, typmod: column.typmod })

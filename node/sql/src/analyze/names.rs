@@ -166,7 +166,7 @@ pub(super) fn lookup_except<'a>(
     for schema in path.candidates(snapshot, (database, written)) {
         let schema_name = schema.name(snapshot);
         // The database `system` also has virtual tables in `public`.
-        if let Some(table) = (info.tables.find)(database, Some(schema_name), object)
+        if let Some(table) = info.tables.find(database, Some(schema_name), object)
             && has_database
         {
             return Ok(NamedRelation::Virtual(table));

@@ -1,6 +1,5 @@
 //! The admin API's calls for backups. Only admins and nodes can make them.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_backup::{Collection, Gap, Repository, Retained, Scope, TimeInterval};
@@ -13,6 +12,7 @@ use crdb_proto::admin::{
 use crdb_sqlfront::ast::Ident;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::Backups;
 use super::error::backup_error;
 use super::job::backup_info;
 use super::resolve::nameable_bounds;
@@ -21,7 +21,6 @@ use super::spec::{BackupMode, BackupScope, BackupSpec, KeepProtected};
 use crate::catalog::Rights;
 use crate::catalog::role::{acting_user, undefined_role};
 use crate::jobs::JobKind;
-use crate::node::SqlNode;
 
 fn invalid(message: impl Into<String>) -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
@@ -40,7 +39,7 @@ fn interval_message(interval: &TimeInterval) -> BackupInterval {
     }
 }
 
-impl SqlNode {
+impl Backups {
     async fn admin_collection(&self, given: Option<BackupCollection>) -> Result<Collection> {
         let BackupCollection { uris, passphrase } = given.unwrap_or_default();
         let passphrase = Some(passphrase).filter(|it| !it.is_empty());
@@ -56,7 +55,7 @@ impl SqlNode {
         if id <= 0 {
             return Err(invalid("job_id must be positive"));
         }
-        match self.read_job(id).await? {
+        match self.node.jobs.read_job(id).await? {
             Some((job, _)) if job.kind() != kind => {
                 Err(invalid(format!("job {id} is of another type")))
             }
@@ -67,7 +66,8 @@ impl SqlNode {
     /// Returns the owner of a caller's jobs. Fails if it was dropped.
     async fn job_user<'a>(&self, caller: &'a str) -> Result<&'a str> {
         let user = acting_user(caller);
-        self.catalog()
+        self.node
+            .catalog()
             .pin()
             .await?
             .roles
@@ -77,7 +77,7 @@ impl SqlNode {
     }
 
     /// Serves `Backup`.
-    pub async fn admin_backup(self: &Arc<Self>, caller: &str, call: BackupRequest) -> Result<()> {
+    pub async fn admin_backup(&self, caller: &str, call: BackupRequest) -> Result<()> {
         if self.has_admin_job(call.job_id, JobKind::Backup).await? {
             return Ok(());
         }
@@ -103,7 +103,7 @@ impl SqlNode {
     }
 
     /// Serves `Restore`.
-    pub async fn admin_restore(self: &Arc<Self>, caller: &str, call: RestoreRequest) -> Result<()> {
+    pub async fn admin_restore(&self, caller: &str, call: RestoreRequest) -> Result<()> {
         if self.has_admin_job(call.job_id, JobKind::Restore).await? {
             return Ok(());
         }
@@ -177,7 +177,7 @@ impl SqlNode {
 
     /// Serves `PruneBackupSeries`. `BackupTimes` reports the chains that it cannot read.
     pub async fn admin_prune_backup_series(
-        self: &Arc<Self>,
+        &self,
         call: PruneBackupSeriesRequest,
     ) -> Result<PruneBackupsResponse> {
         if call.series.is_empty() {
@@ -192,12 +192,12 @@ impl SqlNode {
 
     /// Serves `PruneBackups`.
     pub async fn admin_prune_backups(
-        self: &Arc<Self>,
+        &self,
         call: PruneBackupsRequest,
     ) -> Result<PruneBackupsResponse> {
         let repository = self.admin_repository(call.collection).await?;
         let keep_from = Timestamp::new(call.keep_from_nanos, 0);
-        let plan = repository.plan_prune(Retained::Cluster(&self.env.cluster_id), keep_from);
+        let plan = repository.plan_prune(Retained::Cluster(&self.node.env.cluster_id), keep_from);
         let deletion = Box::pin(plan).await.map_err(backup_error)?;
         let deleted = self.delete_chains(&repository, &deletion).await?;
         // The others are gone, but the caller must learn that a chain is unreadable.

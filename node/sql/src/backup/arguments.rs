@@ -4,11 +4,13 @@ use crdb_backup::Collection;
 use crdb_sqlfront::ast::{Argument, BackupOptions, ChainName, CollectionUris};
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::Backups;
 use crate::context::{Params, SessionInfo};
 
 /// The session and the parameters of a running statement.
 #[derive(Clone, Copy)]
 pub(crate) struct Arguments<'a> {
+    pub(crate) backups: &'a Backups,
     pub(crate) info: &'a SessionInfo,
     pub(crate) params: Params<'a>,
 }
@@ -65,6 +67,6 @@ impl Arguments<'_> {
         options: &BackupOptions,
     ) -> Result<Collection> {
         let (uris, passphrase) = (self.uris(uris)?, self.passphrase(options)?);
-        self.info.node.resolve_collection(&uris, passphrase, &self.info.env.rights).await
+        self.backups.resolve_collection(&uris, passphrase, &self.info.env.rights).await
     }
 }

@@ -1,7 +1,6 @@
 //! Verifying data files, each in its region: for `check_files`, and before a chain is deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use bytes::Bytes;
 use crdb_backup::{Collection, DataFile};
@@ -9,10 +8,10 @@ use crdb_settings::Version;
 use crdb_value::Result;
 use prost::Message;
 
+use super::Backups;
 use super::error::backup_error;
 use super::task::TaskKind;
-use crate::node::SqlNode;
-use crate::schema::is_transient;
+use crate::jobs::is_transient;
 
 /// A task that reads and checks data files. Sent from `Version::V0_2` on.
 #[derive(Message)]
@@ -26,11 +25,11 @@ pub(super) struct CheckFilesTask {
     files: Vec<Bytes>,
 }
 
-impl SqlNode {
+impl Backups {
     /// Reads and checks every byte of some data files. Those of a regional destination are
     /// read by a node of that region, and the check fails if none is live.
     pub(crate) async fn verify_backup_files(
-        self: &Arc<Self>,
+        &self,
         collection: &Collection,
         files: Vec<&DataFile>,
     ) -> Result<()> {
@@ -44,8 +43,8 @@ impl SqlNode {
                 let mut task =
                     CheckFilesTask { collection: collection.encode(), files: Vec::new() };
                 let mut bytes = 0_u64;
-                while bytes < self.limits.backup_task_bytes
-                    && task.files.len() < self.limits.backup_task_spans
+                while bytes < self.node.limits.backup_task_bytes
+                    && task.files.len() < self.node.limits.backup_task_spans
                     && let Some(file) = files.next()
                 {
                     bytes = bytes.saturating_add(file.bytes);
@@ -61,12 +60,14 @@ impl SqlNode {
     }
 
     /// Runs a task on the nodes with `tier` in turn, until one of them has an answer.
-    async fn check_files_in(self: &Arc<Self>, tier: &str, task: &CheckFilesTask) -> Result<()> {
+    async fn check_files_in(&self, tier: &str, task: &CheckFilesTask) -> Result<()> {
         let mut failed = BTreeSet::new();
         let mut worker = self.regional_reader(tier, &failed)?;
         loop {
-            if worker != self.node_id {
-                self.require_version(Version::V0_2, "checks of files in another region").await?;
+            if worker != self.node.node_id {
+                self.node
+                    .require_version(Version::V0_2, "checks of files in another region")
+                    .await?;
             }
             match self.run_task(worker, TaskKind::CheckFiles, task).await {
                 Err(error) if is_transient(&error) => {

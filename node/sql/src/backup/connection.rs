@@ -10,12 +10,12 @@ use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
 use prost::Message;
 
+use super::Backups;
 use super::error::backup_error;
 use crate::audit::AuditEvent;
 use crate::catalog::role::RoleId;
 use crate::catalog::{IdMap, Need, Rights, decode_stored, denied, encode_stored};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 
 const SCHEME: &str = "external://";
 /// The maximum length of a name, as for identifiers.
@@ -104,12 +104,12 @@ fn split_external(uri: &str) -> Result<Option<(&str, &str)>> {
     Ok(Some(rest.split_once('/').unwrap_or((rest, ""))))
 }
 
-impl SqlNode {
+impl Backups {
     /// Lists the connections in name order.
     pub(crate) async fn connections(&self) -> Result<Vec<Connection>> {
         let mut batch = Batch::new();
         batch.scan(&layout::connection_span(), 0, 0, false);
-        let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
+        let rows = sql(self.node.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
         rows.iter().map(|row| decode(&row.value)).collect()
     }
 
@@ -121,28 +121,29 @@ impl SqlNode {
         event: &AuditEvent,
     ) -> Result<()> {
         let Connection { name, uri, .. } = connection;
-        self.require_version(Version::BACKUPS, "external connections").await?;
+        self.node.require_version(Version::BACKUPS, "external connections").await?;
         check_connection_name(name)?;
         DestinationUri::parse(uri).map_err(backup_error)?;
-        let most = self.limits.external_connections;
+        let most = self.node.limits.external_connections;
         if !replaced
             && self.connections().await?.iter().filter(|it| it.name != *name).count() >= most
         {
             let message = format!("a cluster can have at most {most} external connections");
             return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
         }
-        self.edit_key(layout::connection_key(name), Some(event), |stored| match stored {
-            None if replaced => Err(undefined_connection(name)),
-            Some(_) if !replaced => {
-                let message = format!("external connection \"{name}\" already exists");
-                Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message))
-            }
-            None => Ok(Some(encode_stored(connection))),
-            Some(stored) => {
-                Ok(Some(encode_stored(&Connection { uri: uri.clone(), ..decode(stored)? })))
-            }
-        })
-        .await
+        self.node
+            .edit_key(layout::connection_key(name), Some(event), |stored| match stored {
+                None if replaced => Err(undefined_connection(name)),
+                Some(_) if !replaced => {
+                    let message = format!("external connection \"{name}\" already exists");
+                    Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message))
+                }
+                None => Ok(Some(encode_stored(connection))),
+                Some(stored) => {
+                    Ok(Some(encode_stored(&Connection { uri: uri.clone(), ..decode(stored)? })))
+                }
+            })
+            .await
     }
 
     /// Grants or revokes USAGE on a connection.
@@ -152,16 +153,19 @@ impl SqlNode {
         (grants, roles): (bool, &[RoleId]),
         event: &AuditEvent,
     ) -> Result<()> {
-        self.require_version(Version::V0_2, "privileges on external connections").await?;
+        self.node.require_version(Version::V0_2, "privileges on external connections").await?;
         check_connection_name(name)?;
-        let catalog = self.catalog().pin().await?.data();
-        self.edit_key(layout::connection_key(name), Some(event), |stored| {
-            let mut connection = decode(stored.ok_or_else(|| undefined_connection(name))?)?;
-            connection.users.retain(|it| !roles.contains(it) && catalog.roles.by_id(*it).is_some());
-            connection.users.extend(BTreeSet::from_iter(roles.iter().filter(|_| grants)));
-            Ok(Some(encode_stored(&connection)))
-        })
-        .await
+        let catalog = self.node.catalog().pin().await?.data();
+        self.node
+            .edit_key(layout::connection_key(name), Some(event), |stored| {
+                let mut connection = decode(stored.ok_or_else(|| undefined_connection(name))?)?;
+                connection
+                    .users
+                    .retain(|it| !roles.contains(it) && catalog.roles.by_id(*it).is_some());
+                connection.users.extend(BTreeSet::from_iter(roles.iter().filter(|_| grants)));
+                Ok(Some(encode_stored(&connection)))
+            })
+            .await
     }
 
     /// Drops a connection, unless a schedule uses it.
@@ -173,10 +177,11 @@ impl SqlNode {
             return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS, message)
                 .with_hint("ALTER EXTERNAL CONNECTION replaces its URI."));
         }
-        self.edit_key(layout::connection_key(name), Some(event), |stored| {
-            stored.map(|_| None).ok_or_else(|| undefined_connection(name))
-        })
-        .await
+        self.node
+            .edit_key(layout::connection_key(name), Some(event), |stored| {
+                stored.map(|_| None).ok_or_else(|| undefined_connection(name))
+            })
+            .await
     }
 
     /// Resolves the URIs of a collection for a user with `rights`. Any URI but that of a connection
@@ -196,7 +201,7 @@ impl SqlNode {
             };
             let mut batch = Batch::new();
             batch.get(layout::connection_key(name));
-            let stored = sql(self.kv.send(batch, None, None).await)?.value(0)?;
+            let stored = sql(self.node.kv.send(batch, None, None).await)?.value(0)?;
             let stored = stored.ok_or_else(|| undefined_connection(name))?;
             let connection = decode(&stored)?;
             if !connection.is_usable_by(rights) {

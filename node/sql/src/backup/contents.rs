@@ -11,13 +11,13 @@ use crdb_proto::kv;
 use crdb_value::names::quote_ident;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::Backups;
 use super::counters::Counter;
-use super::cursor::{ExportCursor, Interval};
 use super::schedule::schedule_definition;
 use super::spans::SpanSet;
 use super::spec::BackupScope;
 use crate::catalog::{DescState, Descriptor, VersionRecord};
-use crate::node::SqlNode;
+use crate::export_cursor::{ExportCursor, Interval};
 
 /// The system keys of any backup, and those that only a backup of the cluster holds.
 fn system_spans(scope: &BackupScope) -> SpanSet {
@@ -51,7 +51,7 @@ pub(super) struct Contents {
     pub(super) next_id: u64,
 }
 
-impl SqlNode {
+impl Backups {
     /// Reads the contents of a backup. With all versions, they include every object that was in
     /// the scope at some time of the interval.
     pub(super) async fn read_contents(
@@ -65,7 +65,7 @@ impl SqlNode {
         let mut system: Vec<KeyVersion> = Vec::new();
         for span in system_spans(scope).iter() {
             let whole = Interval { since: None, ..interval };
-            let mut cursor = ExportCursor::new(self, span.clone(), whole);
+            let mut cursor = ExportCursor::new(&self.node, span.clone(), whole);
             while let Some(page) = cursor.next_page().await? {
                 from = from.max(cursor.gc_threshold);
                 for kv::KeyVersion { key, timestamp, value } in page {
@@ -77,7 +77,7 @@ impl SqlNode {
                         system.push(KeyVersion { key, timestamp, value });
                     }
                 }
-                self.timer.yield_now().await;
+                self.node.timer.yield_now().await;
             }
         }
         let key = layout::catalog_version_key();

@@ -7,14 +7,13 @@
 //! a drop has deleted meanwhile is stored with its last value.
 
 use bytes::Bytes;
-use crdb_keys::{Key, Span, Timestamp, encoding, layout, nanos};
+use crdb_keys::{Key, Timestamp, layout, nanos};
 use crdb_value::Result;
 use prost::Message;
 
-use super::cursor::{ExportCursor, Interval};
+use super::Backups;
 use crate::catalog::{CatalogData, SequenceDesc};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 use crate::sequences::decode_counter;
 
 /// The counter of a sequence. Sent from `Version::BACKUPS` on.
@@ -38,7 +37,7 @@ impl Counter {
     }
 }
 
-impl SqlNode {
+impl Backups {
     /// Returns the keys and later values of the counters that have advanced shortly after `end`.
     pub(super) async fn advanced_counters(
         &self,
@@ -54,17 +53,19 @@ impl SqlNode {
             batch
         };
         // No transaction can write at `end` any more once that is a closed timestamp.
-        let latest = end.add_nanos(nanos(self.limits.backup_counter_lookahead));
-        let later = Some(latest).filter(|it| *it < self.clock.now());
-        let mut before = sql(self.kv.send(batch(), Some(end), None).await)?;
-        let mut after = sql(self.kv.send(batch(), later, None).await)?;
-        self.catalog().adopt_latest().await?;
-        let catalog = self.catalog().pin().await?.data();
+        let latest = end.add_nanos(nanos(self.node.limits.backup_counter_lookahead));
+        let later = Some(latest).filter(|it| *it < self.node.clock.now());
+        let mut before = sql(self.node.kv.send(batch(), Some(end), None).await)?;
+        let mut after = sql(self.node.kv.send(batch(), later, None).await)?;
+        self.node.catalog().adopt_latest().await?;
+        let catalog = self.node.catalog().pin().await?.data();
         let mut advanced = Vec::new();
         for (at, counter) in counters.iter().enumerate() {
             let value = match after.value(at)? {
                 None if !counter.is_in(&catalog) => {
-                    self.last_value(&counter.key, end, latest.min(self.clock.now())).await?
+                    self.node
+                        .last_value(&counter.key, end, latest.min(self.node.clock.now()))
+                        .await?
                 }
                 value => value,
             };
@@ -76,23 +77,5 @@ impl SqlNode {
             }
         }
         Ok(advanced)
-    }
-
-    /// Returns the newest value that was written to a key after `since`, and up to `end`.
-    pub(crate) async fn last_value(
-        &self,
-        key: &Key,
-        since: Timestamp,
-        end: Timestamp,
-    ) -> Result<Option<Bytes>> {
-        let span = Span::new(key.clone(), encoding::next_key(key));
-        let interval = Interval { since: Some(since), end, all_versions: true };
-        let mut cursor = ExportCursor::new(self, span, interval);
-        while let Some(page) = cursor.next_page().await? {
-            if let Some(value) = page.into_iter().find_map(|it| it.value) {
-                return Ok(Some(Bytes::copy_from_slice(&value)));
-            }
-        }
-        Ok(None)
     }
 }

@@ -7,11 +7,11 @@ use crdb_proto::kv;
 use crdb_value::Result;
 use prost::Message;
 
+use super::Backups;
 use super::counters::Counter;
-use super::cursor::{ExportCursor, Interval};
 use super::error::backup_error;
 use super::plan::Checkpoint;
-use crate::node::SqlNode;
+use crate::export_cursor::{ExportCursor, Interval};
 
 /// Sent from `Version::BACKUPS` on.
 #[derive(Message)]
@@ -49,7 +49,7 @@ pub(super) struct ExportSpan {
 
 /// A task in progress.
 struct Export<'a> {
-    node: &'a SqlNode,
+    backups: &'a Backups,
     task: &'a ExportTask,
     repository: Repository,
     pending: PendingBackup,
@@ -82,7 +82,7 @@ impl Export<'_> {
 
         let counters = self.task.counters.iter().filter(|it| bounds.contains_key(&it.key));
         let counters: Vec<Counter> = counters.cloned().collect();
-        for (key, value) in self.node.advanced_counters(&counters, interval.end).await? {
+        for (key, value) in self.backups.advanced_counters(&counters, interval.end).await? {
             self.add(&key, interval.end, Some(&value)).await?;
         }
         files.extend(self.finish_files().await?);
@@ -96,7 +96,7 @@ impl Export<'_> {
     /// Writes the versions of a span. Returns the key up to which it has, which is the end of the
     /// span unless the task is full.
     async fn write_span(&mut self, span: Span, interval: Interval) -> Result<Key> {
-        let mut cursor = ExportCursor::new(self.node, span.clone(), interval);
+        let mut cursor = ExportCursor::new(&self.backups.node, span.clone(), interval);
         while let Some(page) = cursor.next_page().await? {
             self.gc_threshold = self.gc_threshold.max(cursor.gc_threshold);
             for kv::KeyVersion { key, timestamp, value } in page {
@@ -113,7 +113,7 @@ impl Export<'_> {
                 let at = timestamp.map(Timestamp::from).unwrap_or_default();
                 self.add(&key, at, value.as_deref()).await?;
             }
-            self.node.timer.yield_to_foreground().await;
+            self.backups.node.timer.yield_to_foreground().await;
         }
         Ok(span.end)
     }
@@ -135,17 +135,17 @@ impl Export<'_> {
     }
 }
 
-impl SqlNode {
+impl Backups {
     /// Exports the spans of a task, or a non-empty prefix of them.
     pub(super) async fn run_export_task(&self, task: ExportTask) -> Result<Checkpoint> {
         let collection = Collection::decode(&task.collection).map_err(backup_error)?;
         let mut export = Export {
-            node: self,
+            backups: self,
             task: &task,
             repository: self.destinations.open(&collection).await.map_err(backup_error)?,
             pending: PendingBackup::decode(&task.pending).map_err(backup_error)?,
             writer: None,
-            bytes_left: self.limits.backup_task_bytes,
+            bytes_left: self.node.limits.backup_task_bytes,
             row: Key::new(),
             gc_threshold: Timestamp::ZERO,
             done: Vec::new(),

@@ -1,37 +1,48 @@
 //! The backup job: it exports, commits the manifest, or cleans up after a failure.
 
-use std::sync::Arc;
-
 use crdb_backup::{Discarded, Lineage, Manifest, missing_history};
 use crdb_keys::{Span, Timestamp, layout, nanos};
 use crdb_proto::admin::BackupInfo;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
 use futures::TryFutureExt as _;
+use futures::future::BoxFuture;
 use sha2::{Digest as _, Sha256};
 use tracing::warn;
 
+use super::Backups;
 use super::contents::Contents;
-use super::cursor::Interval;
 use super::error::backup_error;
 use super::plan::{Plan, Progress, continued_spans};
 use super::protection::{OwnerKind, Protection};
 use super::round::Rounds;
 use super::spans::SpanSet;
 use super::spec::BackupScope;
-use crate::jobs::{ClaimedJob, JobStatus};
+use crate::export_cursor::Interval;
+use crate::jobs::{ClaimedJob, JobRecord, JobRunner, JobStatus, is_transient};
 use crate::kv::Batch;
-use crate::node::SqlNode;
-use crate::schema::is_transient;
 
 const PREPARING: &str = "preparing";
 const COMMITTING: &str = "writing the manifest";
 
-impl SqlNode {
+/// The runner of backups.
+pub(crate) struct BackupRunner<'a>(pub(crate) &'a Backups);
+
+impl JobRunner for BackupRunner<'_> {
+    fn step<'a>(&'a self, job: &'a mut ClaimedJob<'_>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.0.run_backup(job))
+    }
+
+    fn before_archive<'a>(&'a self, job: &'a JobRecord) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.0.record_backup(job))
+    }
+}
+
+impl Backups {
     /// Runs a backup job from its checkpoints.
-    pub(crate) async fn run_backup(self: &Arc<Self>, job: &mut ClaimedJob<'_>) -> Result<()> {
+    pub(crate) async fn run_backup(&self, job: &mut ClaimedJob<'_>) -> Result<()> {
         let id = job.record.id;
-        let plan = job.while_renewing(Plan::read(self, id)).await??;
+        let plan = job.while_renewing(Plan::read(&self.node, id)).await??;
         if job.record.status() == JobStatus::Reverting {
             return self.revert_backup(job, &plan).await;
         }
@@ -57,7 +68,7 @@ impl SqlNode {
         }
     }
 
-    async fn take_backup(self: &Arc<Self>, job: &mut ClaimedJob<'_>, plan: &Plan) -> Result<()> {
+    async fn take_backup(&self, job: &mut ClaimedJob<'_>, plan: &Plan) -> Result<()> {
         let (id, pending) = (job.record.id, &plan.pending);
         let floor = self.retry_step(job, PREPARING, || self.history_floor(plan)).await?;
         let open = || self.destinations.open(&plan.collection).map_err(backup_error);
@@ -70,11 +81,12 @@ impl SqlNode {
         let base = self.retry_step(job, PREPARING, read).await?;
         let read = || self.read_contents(&plan.scope, plan.interval());
         let contents = self.retry_step(job, PREPARING, read).await?;
-        let mut progress = self.retry_step(job, PREPARING, || Progress::read(self, id)).await?;
+        let mut progress =
+            self.retry_step(job, PREPARING, || Progress::read(&self.node, id)).await?;
 
         let Contents { spans, counters, .. } = &contents;
         let continued = &continued_spans(spans, base.as_ref());
-        let rounds = Rounds { node: self, plan, spans, continued, counters };
+        let rounds = Rounds { backups: self, plan, spans, continued, counters };
         rounds.export(job, &spans.without(&contents.sequence_spans), &mut progress).await?;
         rounds.export(job, spans, &mut progress).await?;
 
@@ -84,8 +96,8 @@ impl SqlNode {
         }
         let manifest = Manifest {
             id: pending.id(),
-            cluster_id: self.env.cluster_id.clone(),
-            cluster_version: self.settings.get(CLUSTER_VERSION),
+            cluster_id: self.node.env.cluster_id.clone(),
+            cluster_version: self.node.settings.get(CLUSTER_VERSION),
             scope: contents.scope.clone(),
             start: pending.start(),
             end: pending.end(),
@@ -133,7 +145,7 @@ impl SqlNode {
             let mut batch = Batch::new();
             batch.delete(layout::protection_key(schedule));
             // It expires if this fails.
-            drop(self.kv.send(batch, None, None).await);
+            drop(self.node.kv.send(batch, None, None).await);
         }
         Ok(())
     }
@@ -160,10 +172,10 @@ impl SqlNode {
         let later = Span::new(layout::table_prefix(contents.next_id), layout::KEY_MAX);
         let grows = matches!(plan.scope, BackupScope::Databases(_) | BackupScope::Wildcards(..));
         let spans: SpanSet = contents.spans.iter().cloned().chain(grows.then_some(later)).collect();
-        let expires_nanos = Some(self.clock.wall_nanos().saturating_add(nanos(keep.duration)));
+        let expires_nanos = Some(self.node.clock.wall_nanos().saturating_add(nanos(keep.duration)));
         Some(Protection {
             expires_nanos,
-            ..plan.protection(self, owner, plan.pending.end(), &spans)
+            ..plan.protection(&self.node, owner, plan.pending.end(), &spans)
         })
     }
 

@@ -4,19 +4,19 @@ use crdb_backup::{Collection, DestinationUri};
 use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::Result;
 
+use super::Backups;
 use super::plan::Plan;
 use super::spec::BackupScope;
 use crate::catalog::acl::BACKUP;
 use crate::catalog::{Need, Object, Rights, denied};
-use crate::node::SqlNode;
 
-impl SqlNode {
+impl Backups {
     /// Fails with 42501 unless `rights` allow the unfinished backup `job`.
     pub(crate) async fn authorize_backup_job(&self, job: i64, rights: &Rights) -> Result<()> {
         let (plan, of_cluster) =
-            (Plan::read(self, job).await?, Need::system(SystemPrivilege::Backup));
+            (Plan::read(&self.node, job).await?, Need::system(SystemPrivilege::Backup));
         if !rights.allows(of_cluster) {
-            let catalog = self.catalog().pin().await?.data();
+            let catalog = self.node.catalog().pin().await?.data();
             let database_of = |id: &u64| Some(catalog.object(Object::Relation(*id))?.database);
             let databases = match &plan.scope {
                 BackupScope::Cluster => None,

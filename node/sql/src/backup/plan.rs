@@ -7,15 +7,15 @@ use crdb_proto::kv;
 use crdb_value::Result;
 use prost::Message;
 
-use super::cursor::Interval;
 use super::error::backup_error;
 use super::protection::{OwnerKind, Protection};
 use super::spans::SpanSet;
 use super::spec::{BackupScope, KeepProtected};
 use crate::catalog::{decode_stored, encode_stored};
+use crate::export_cursor::Interval;
 use crate::jobs::{ClaimedJob, JobRecord};
 use crate::kv::Batch;
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// All that is decided when a backup starts. The spans follow from it and the protected catalog.
 pub(super) struct Plan {
@@ -113,8 +113,8 @@ impl Plan {
         batch.put(layout::job_detail_key(id, 0), encode_stored(&stored));
     }
 
-    pub(super) async fn read(node: &SqlNode, id: i64) -> Result<Self> {
-        let stored: StoredPlan = decode_stored(&node.job_detail(id, 0).await?, "backup plan")?;
+    pub(super) async fn read(node: &NodeRuntime, id: i64) -> Result<Self> {
+        let stored: StoredPlan = decode_stored(&node.jobs.job_detail(id, 0).await?, "backup plan")?;
         let duration = stored.keep_protected_nanos.map(std::time::Duration::from_nanos);
         Ok(Self {
             collection: Collection::decode(&stored.collection).map_err(backup_error)?,
@@ -145,7 +145,7 @@ impl Plan {
     /// Returns a protection of the catalog and of `spans`.
     pub(super) fn protection(
         &self,
-        node: &SqlNode,
+        node: &NodeRuntime,
         (kind, owner): (OwnerKind, i64),
         timestamp: Timestamp,
         spans: &SpanSet,
@@ -168,10 +168,10 @@ pub(super) fn continued_spans(spans: &SpanSet, base: Option<&Manifest>) -> SpanS
 }
 
 impl Progress {
-    pub(super) async fn read(node: &SqlNode, id: i64) -> Result<Self> {
+    pub(super) async fn read(node: &NodeRuntime, id: i64) -> Result<Self> {
         let mut progress = Self::default();
         let add = |bytes: Bytes| progress.add(decode_stored(&bytes, "backup checkpoint")?);
-        node.scan_job_details(id, 1, add).await?;
+        node.jobs.scan_job_details(id, 1, add).await?;
         Ok(progress)
     }
 

@@ -13,10 +13,10 @@ use crdb_proto::kv;
 use crdb_value::{Result, SqlError};
 use prost::{Enumeration, Message};
 
+use super::Backups;
 use super::spans::SpanSet;
 use crate::catalog::{decode_stored, encode_stored};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 
 /// The type of a protection's owner. Written from `Version::BACKUPS` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
@@ -84,7 +84,7 @@ impl Protections {
     }
 }
 
-impl SqlNode {
+impl Backups {
     /// Reads the protected timestamps for the GC queue, and removes one that has expired.
     pub async fn protections(&self) -> Result<Protections> {
         let (read_at, records) = self.scan_protections().await?;
@@ -95,7 +95,7 @@ impl SqlNode {
             // The condition fails if the owner has just replaced its record.
             batch.conditional_put(key.clone(), stored.clone(), Some(stored));
             batch.delete(key);
-            drop(self.kv.send(batch, None, None).await);
+            drop(self.node.kv.send(batch, None, None).await);
         }
         let live = live.into_iter().map(|(Protection { timestamp, spans, .. }, _)| {
             (timestamp.into(), spans.into_iter().map(Span::from).collect())
@@ -113,7 +113,7 @@ impl SqlNode {
     async fn scan_protections(&self) -> Result<(Timestamp, Vec<(Protection, Bytes)>)> {
         let mut batch = Batch::new();
         batch.scan(&layout::protection_span(), 0, 0, false);
-        let (mut reply, read_at) = sql(self.kv.send_timed(batch, None, None).await)?;
+        let (mut reply, read_at) = sql(self.node.kv.send_timed(batch, None, None).await)?;
         let read_at = read_at.ok_or_else(|| SqlError::internal("a read has no timestamp"))?;
         let rows = reply.page(0)?.all_rows()?.into_iter();
         let records =

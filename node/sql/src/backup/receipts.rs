@@ -13,10 +13,10 @@ use crdb_settings::Version;
 use crdb_value::Result;
 use prost::Message;
 
+use super::Backups;
 use super::error::backup_error;
 use crate::catalog::{decode_stored, encode_stored};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 
 /// The end of a chain's newest backup, stored before its manifest. Written from `Version::V0_2` on.
 #[derive(Message)]
@@ -66,7 +66,7 @@ pub(super) fn unknown_backup(chain: &str) -> String {
     )
 }
 
-impl SqlNode {
+impl Backups {
     /// Whether the cluster has a receipt for the newest backup of a chain, or that needs none.
     pub(super) async fn has_receipt(&self, chain: &Chain) -> Result<bool> {
         let Manifest { cluster_version, end, .. } = *chain.last();
@@ -82,7 +82,7 @@ impl SqlNode {
         of: &Repository,
         now: Timestamp,
     ) -> Result<Option<String>> {
-        let newest = of.newest_of(&self.env.cluster_id).await.map_err(backup_error)?;
+        let newest = of.newest_of(&self.node.env.cluster_id).await.map_err(backup_error)?;
         let Some((chain, end)) = newest else { return Ok(None) };
         let receipt = self.receipt(&chain).await?;
         if receipt.covers(end)
@@ -109,13 +109,13 @@ impl SqlNode {
     /// Whether newer receipts have displaced those of the chains that end at `end`.
     async fn has_evicted_receipts_of(&self, end: Timestamp) -> Result<bool> {
         let newer = self.receipts().await?.iter().filter(|(it, _)| *it > end).count();
-        Ok(newer + 1 >= self.limits.backup_receipts)
+        Ok(newer + 1 >= self.node.limits.backup_receipts)
     }
 
     async fn receipt(&self, chain: &str) -> Result<Receipt> {
         let mut batch = Batch::new();
         batch.get(layout::backup_receipt_key(chain));
-        Receipt::from_stored(sql(self.kv.send(batch, None, None).await)?.value(0)?.as_deref())
+        Receipt::from_stored(sql(self.node.kv.send(batch, None, None).await)?.value(0)?.as_deref())
     }
 
     /// Stores the receipt for a backup that is about to be committed.
@@ -126,11 +126,14 @@ impl SqlNode {
         if !backup.is_incremental() {
             self.trim_receipts().await?;
         }
-        self.edit_key(layout::backup_receipt_key(chain), None, |stored| {
-            let receipt = Receipt::from_stored(stored)?;
-            Ok(Some(encode_stored(&receipt.with(backup.end, self.limits.backup_receipt_ends))))
-        })
-        .await
+        self.node
+            .edit_key(layout::backup_receipt_key(chain), None, |stored| {
+                let receipt = Receipt::from_stored(stored)?;
+                Ok(Some(encode_stored(
+                    &receipt.with(backup.end, self.node.limits.backup_receipt_ends),
+                )))
+            })
+            .await
     }
 
     /// Records that the destination has had `backup`.
@@ -138,12 +141,13 @@ impl SqlNode {
         if backup.cluster_version < Version::V0_2 {
             return Ok(());
         }
-        self.edit_key(layout::backup_receipt_key(chain), None, |stored| {
-            let mut receipt = Receipt::from_stored(stored)?;
-            receipt.committed = receipt.committed.max(backup.end.wall_nanos);
-            Ok(Some(encode_stored(&receipt)))
-        })
-        .await
+        self.node
+            .edit_key(layout::backup_receipt_key(chain), None, |stored| {
+                let mut receipt = Receipt::from_stored(stored)?;
+                receipt.committed = receipt.committed.max(backup.end.wall_nanos);
+                Ok(Some(encode_stored(&receipt)))
+            })
+            .await
     }
 
     /// Returns the end of the newest backup that this cluster has committed to a chain, or 0.
@@ -188,8 +192,10 @@ impl SqlNode {
         let (mut spans, mut all) = (vec![layout::backup_receipt_span()], Vec::new());
         while let Some(span) = spans.pop() {
             let mut batch = Batch::new();
-            batch.scan(&span, self.limits.scan_rows, self.limits.scan_bytes, false);
-            for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.into_rows(&mut spans) {
+            batch.scan(&span, self.node.limits.scan_rows, self.node.limits.scan_bytes, false);
+            for row in
+                sql(self.node.kv.send(batch, None, None).await)?.page(0)?.into_rows(&mut spans)
+            {
                 all.push((Receipt::from_stored(Some(&row.value))?.end(), row.key));
             }
         }
@@ -200,10 +206,14 @@ impl SqlNode {
     async fn trim_receipts(&self) -> Result<()> {
         let mut all = self.receipts().await?;
         all.sort_unstable();
-        all.truncate((all.len() + 1).saturating_sub(self.limits.backup_receipts));
+        all.truncate((all.len() + 1).saturating_sub(self.node.limits.backup_receipts));
         let mut batch = Batch::new();
         all.into_iter().for_each(|(_, key)| batch.delete(key));
-        if batch.is_empty() { Ok(()) } else { sql(self.kv.send(batch, None, None).await).map(drop) }
+        if batch.is_empty() {
+            Ok(())
+        } else {
+            sql(self.node.kv.send(batch, None, None).await).map(drop)
+        }
     }
 }
 

@@ -8,9 +8,10 @@ use crdb_keys::{NodeId, Span};
 use crdb_settings::BACKUP_ENFORCE_RESIDENCY;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::Backups;
 use super::spans::SpanSet;
 use crate::catalog::CatalogData;
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 use crate::schema::REGION;
 
 /// The way of some rows to a destination.
@@ -51,24 +52,24 @@ fn allows_every_region<'a>(
     stores.map(region).all(|it| allowed.contains(&it))
 }
 
-impl SqlNode {
+impl Backups {
     /// Reads the newest catalog, whose zone configurations decide on residency.
     pub(super) async fn current_catalog(&self) -> Result<Arc<CatalogData>> {
-        self.catalog().adopt_latest().await?;
-        Ok(self.catalog().pin().await?.data())
+        self.node.catalog().adopt_latest().await?;
+        Ok(self.node.catalog().pin().await?.data())
     }
 
     /// Picks a live node, other than those in `failed`, to read the files of the destination for
     /// `tier`. It prefers this node.
     pub(super) fn regional_reader(&self, tier: &str, failed: &BTreeSet<NodeId>) -> Result<NodeId> {
-        let mut stores = self.peers().map(|peers| peers.stores()).unwrap_or_default();
+        let mut stores = self.node.peers().map(|peers| peers.stores()).unwrap_or_default();
         stores.retain(|it| has_tier(it, tier));
         let code = match stores.is_empty() {
             true => SqlState::OBJECT_NOT_IN_STATE,
             false => SqlState::CANNOT_CONNECT_NOW,
         };
         stores.retain(|it| it.status == StoreStatus::Live && !failed.contains(&it.node_id));
-        let best = stores.iter().min_by_key(|it| (it.node_id != self.node_id, it.draining));
+        let best = stores.iter().min_by_key(|it| (it.node_id != self.node.node_id, it.draining));
         best.map(|it| it.node_id).ok_or_else(|| {
             let message = format!("no node with {tier} is live to read the backup files there");
             SqlError::new(code, message).with_hint("Start a node with that locality.")
@@ -78,7 +79,7 @@ impl SqlNode {
 
 impl Residency {
     /// Uses the present constraints also for old rows, because the copy is made in the present.
-    pub(super) fn new(node: &SqlNode, catalog: &CatalogData, localities: Vec<String>) -> Self {
+    pub(super) fn new(node: &NodeRuntime, catalog: &CatalogData, localities: Vec<String>) -> Self {
         let mut stores = node.peers().map(|peers| peers.stores()).unwrap_or_default();
         if stores.is_empty() {
             stores.push(StoreInfo::empty(node.node_id));
@@ -162,7 +163,7 @@ impl Residency {
     /// Returns a notice if some rows of `spans` are displaced, or fails if the setting forbids it.
     pub(super) fn check(
         &self,
-        node: &SqlNode,
+        node: &NodeRuntime,
         catalog: &CatalogData,
         spans: &SpanSet,
     ) -> Result<Option<String>> {

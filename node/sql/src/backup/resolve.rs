@@ -10,12 +10,12 @@ use crdb_keys::{Key, Timestamp};
 use crdb_value::system_names::PUBLIC;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::Backups;
 use super::error::backup_error;
 use super::receipts::unknown_backup;
 use super::restore::{RestoreSpec, RestoreTargets};
 use super::targets::{matching_relations, with_searched_schema};
 use crate::catalog::CatalogData;
-use crate::node::SqlNode;
 
 /// Whether a backup of `scope` is meant to have the targets. One of a database is, even after its
 /// table was dropped, so that LATEST does not go back in time for that table.
@@ -123,7 +123,7 @@ async fn timeline_of(
     Ok(timeline)
 }
 
-impl SqlNode {
+impl Backups {
     /// Finds the chain and the time to restore, with notices for the job.
     pub(super) async fn resolve_restore(
         &self,
@@ -156,7 +156,7 @@ impl SqlNode {
         if spec.chain.is_none() {
             notices.extend(Box::pin(self.check_not_of_clone(repository, &chain)).await?);
             // No error: stores that were put back restore their lost writes this way.
-            if chain.last().cluster_id == self.env.cluster_id
+            if chain.last().cluster_id == self.node.env.cluster_id
                 && !Box::pin(self.has_receipt(&chain)).await?
             {
                 notices.push(unknown_backup(chain.name()));
@@ -213,10 +213,10 @@ impl SqlNode {
         repository: &Repository,
         latest: &Chain,
     ) -> Result<Option<String>> {
-        if latest.last().cluster_id == self.env.cluster_id {
+        if latest.last().cluster_id == self.node.env.cluster_id {
             return Ok(None);
         }
-        let own = repository.newest_of(&self.env.cluster_id).await.map_err(backup_error)?;
+        let own = repository.newest_of(&self.node.env.cluster_id).await.map_err(backup_error)?;
         let Some((own, end)) = own else { return Ok(None) };
         if end >= latest.last().end {
             return Ok(Some(format!("the backup {} is of another cluster", latest.name())));
@@ -242,7 +242,7 @@ impl SqlNode {
     }
 
     fn with_hint_of(&self, timeline: Option<Timeline>, error: SqlError) -> SqlError {
-        let hint = timeline.and_then(|it| times_hint(&it, self.limits.backup_objects_listed));
+        let hint = timeline.and_then(|it| times_hint(&it, self.node.limits.backup_objects_listed));
         hint.into_iter().fold(error, SqlError::with_hint)
     }
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crdb_value::{Result, SqlError, SqlState};
 
-use crate::jobs::ClaimedJob;
-use crate::node::SqlNode;
-use crate::schema::is_transient;
+use super::Backups;
+use crate::jobs::{ClaimedJob, is_transient};
+use crate::runtime::NodeRuntime;
 
 /// The failures of a step since it last made progress.
 #[derive(Default)]
@@ -20,7 +20,7 @@ impl Retry {
     /// is permanent, and with a permanent one after `backup_retry_timeout`.
     pub(super) async fn pause(
         &mut self,
-        node: &SqlNode,
+        node: &NodeRuntime,
         job: &mut ClaimedJob<'_>,
         error: SqlError,
     ) -> Result<()> {
@@ -43,7 +43,7 @@ impl Retry {
     }
 }
 
-impl SqlNode {
+impl Backups {
     /// Runs a step under the job's claim until it succeeds or [`Retry::pause`] gives up.
     pub(super) async fn retry_step<T, F: Future<Output = Result<T>>>(
         &self,
@@ -56,7 +56,7 @@ impl SqlNode {
         loop {
             match job.while_renewing(step()).await? {
                 Ok(output) => return Ok(output),
-                Err(error) => retry.pause(self, job, error).await?,
+                Err(error) => retry.pause(&self.node, job, error).await?,
             }
         }
     }

@@ -5,13 +5,13 @@
 //! a failed task, and those that wait for the same worker, are left to the next round.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use crdb_keys::{NodeId, Span};
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 
+use super::Backups;
 use super::counters::Counter;
 use super::export::{ExportSpan, ExportTask};
 use super::plan::{Checkpoint, Plan, Progress};
@@ -20,10 +20,8 @@ use super::residency::{Residency, Route};
 use super::retry::Retry;
 use super::spans::SpanSet;
 use super::task::TaskKind;
-use crate::jobs::ClaimedJob;
-use crate::node::SqlNode;
+use crate::jobs::{ClaimedJob, is_transient};
 use crate::ranges::{self, RangeInfo};
-use crate::schema::is_transient;
 
 const EXPORTING: &str = "exporting rows";
 
@@ -32,7 +30,7 @@ type Assignment = BTreeMap<NodeId, Vec<Piece>>;
 
 /// The export of a backup's rows.
 pub(super) struct Rounds<'a> {
-    pub(super) node: &'a Arc<SqlNode>,
+    pub(super) backups: &'a Backups,
     pub(super) plan: &'a Plan,
     /// All keys of the backup.
     pub(super) spans: &'a SpanSet,
@@ -60,7 +58,8 @@ impl Rounds<'_> {
         wanted: &SpanSet,
         progress: &mut Progress,
     ) -> Result<()> {
-        let (node, mut retry, mut failures) = (self.node, Retry::default(), Failures::default());
+        let (node, mut retry, mut failures) =
+            (&self.backups.node, Retry::default(), Failures::default());
         EXPORTING.clone_into(&mut job.record.running_status);
         loop {
             let remaining = progress.remaining(wanted);
@@ -72,7 +71,7 @@ impl Rounds<'_> {
                     continue;
                 }
             };
-            let catalog = job.while_renewing(node.current_catalog()).await??;
+            let catalog = job.while_renewing(self.backups.current_catalog()).await??;
             let residency = Residency::new(node, &catalog, self.plan.localities());
             let notice = residency.check(node, &catalog, self.spans)?;
             let notices = &mut job.record.notices;
@@ -105,9 +104,9 @@ impl Rounds<'_> {
         residency: &Residency,
         avoided: &BTreeSet<NodeId>,
     ) -> (Assignment, Option<SqlError>) {
-        let (limits, mut pieces, mut error) = (&self.node.limits, Assignment::new(), None);
+        let (limits, mut pieces, mut error) = (&self.backups.node.limits, Assignment::new(), None);
         // An older worker ignores `begins_file`.
-        let can_batch = self.node.settings.get(CLUSTER_VERSION) >= Version::V0_2;
+        let can_batch = self.backups.node.settings.get(CLUSTER_VERSION) >= Version::V0_2;
         let introduced = remaining.without(self.continued);
         let continued = remaining.without(&introduced);
         for (turn, range) in ranges.iter().enumerate() {
@@ -180,7 +179,7 @@ impl Rounds<'_> {
             for (worker, queue) in &mut queues {
                 while !is_outdated
                     && !failures.workers.contains(worker)
-                    && let Some(batch) = queue.start(&self.node.limits)
+                    && let Some(batch) = queue.start(&self.backups.node.limits)
                 {
                     running.push(self.run_batch(*worker, batch));
                 }
@@ -208,7 +207,8 @@ impl Rounds<'_> {
                 }
                 Err(error) => return Err(error),
             }
-            if let Some(catalog) = self.node.catalog().latest().filter(|it| it.version() > version)
+            if let Some(catalog) =
+                self.backups.node.catalog().latest().filter(|it| it.version() > version)
             {
                 version = catalog.version();
                 is_outdated |= catalog.span_configs() != residency.configs;
@@ -234,7 +234,7 @@ impl Rounds<'_> {
             counters: counters.cloned().collect(),
             spans,
         };
-        let outcome = self.node.run_task(worker, TaskKind::Export, &task).await;
+        let outcome = self.backups.run_task(worker, TaskKind::Export, &task).await;
         (worker, batch, outcome)
     }
 }

@@ -1,6 +1,5 @@
 //! Starting a backup: its end time, the backup that it continues, and its job.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_backup::{Chain, Claim, Collection, Manifest, PendingBackup, Repository, Scope};
@@ -9,22 +8,21 @@ use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::contents::Contents;
-use super::cursor::{Interval, collected_error};
 use super::error::backup_error;
 use super::plan::{Plan, continued_spans};
 use super::protection::{OwnerKind, Protection};
 use super::residency::Residency;
 use super::spans::SpanSet;
 use super::spec::{BackupMode, BackupScope, BackupSpec};
-use crate::jobs::{BackupStatus, JobKind, JobRecord};
+use super::{BackupStatus, Backups};
+use crate::export_cursor::{Interval, collected_error};
+use crate::jobs::{JobKind, JobRecord, is_transient};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 use crate::ranges;
-use crate::schema::is_transient;
 
 /// A backup that is being planned.
 struct Start<'a> {
-    node: &'a SqlNode,
+    backups: &'a Backups,
     id: u64,
     spec: &'a BackupSpec,
     repository: Repository,
@@ -39,18 +37,13 @@ struct Placed {
     contents: Contents,
 }
 
-impl SqlNode {
+impl Backups {
     /// Checks a backup and creates its job, for any node to adopt. Does nothing if the job exists.
     /// The caller has checked that `user` may read the objects and use the destinations.
-    pub async fn start_backup(
-        self: &Arc<Self>,
-        job_id: i64,
-        user: &str,
-        mut spec: BackupSpec,
-    ) -> Result<()> {
-        self.require_version(Version::BACKUPS, "backups").await?;
+    pub async fn start_backup(&self, job_id: i64, user: &str, mut spec: BackupSpec) -> Result<()> {
+        self.node.require_version(Version::BACKUPS, "backups").await?;
         if let BackupScope::Wildcards(ids, _) = &mut spec.scope
-            && self.settings.get(CLUSTER_VERSION) < Version::V0_2
+            && self.node.settings.get(CLUSTER_VERSION) < Version::V0_2
         {
             spec.scope = BackupScope::Tables(std::mem::take(ids));
         }
@@ -64,7 +57,7 @@ impl SqlNode {
         if job_id <= 0 {
             return Err(invalid("the id of a job must be positive"));
         }
-        match self.read_job(job_id).await? {
+        match self.node.jobs.read_job(job_id).await? {
             Some((job, _)) if job.kind() == JobKind::Backup => return Ok(()),
             Some(_) => return Err(invalid(format!("job {job_id} exists and is not a backup"))),
             None => {}
@@ -75,7 +68,7 @@ impl SqlNode {
         let mut batch = Batch::new();
         batch.delete(layout::protection_key(provisional));
         // It expires if this fails.
-        drop(self.kv.send(batch, None, None).await);
+        drop(self.node.kv.send(batch, None, None).await);
         created
     }
 
@@ -85,7 +78,7 @@ impl SqlNode {
         (scope, collection): (&BackupScope, &Collection),
         take_over: bool,
     ) -> Result<Vec<String>> {
-        let interval = Interval { since: None, end: self.clock.now(), all_versions: false };
+        let interval = Interval { since: None, end: self.node.clock.now(), all_versions: false };
         let spans = self.read_contents(scope, interval).await?.spans;
         let mut notices = Vec::from_iter(self.check_residency(collection, &spans).await?);
         let (repository, status) =
@@ -110,38 +103,42 @@ impl SqlNode {
         status: &'a BackupStatus,
         take_over: bool,
     ) -> Claim<'a> {
-        Claim { cluster_id: &self.env.cluster_id, restored_from: status.restored_from(), take_over }
+        Claim {
+            cluster_id: &self.node.env.cluster_id,
+            restored_from: status.restored_from(),
+            take_over,
+        }
     }
 
     async fn check_residency(&self, to: &Collection, spans: &SpanSet) -> Result<Option<String>> {
         let catalog = self.current_catalog().await?;
         let localities = to.localities().map(str::to_owned).collect();
-        Residency::new(self, &catalog, localities).check(self, &catalog, spans)
+        Residency::new(&self.node, &catalog, localities).check(&self.node, &catalog, spans)
     }
 
     /// Protects all keys while the spans are not known yet, and returns the record's owner.
     async fn protect_everything(&self, as_of: Option<Timestamp>) -> Result<i64> {
-        let timeout = nanos(self.limits.backup_start_timeout);
+        let timeout = nanos(self.node.limits.backup_start_timeout);
         let protection = Protection {
-            owner: self.env.unique_row_id(),
+            owner: self.node.env.unique_row_id(),
             kind: OwnerKind::Statement.into(),
-            timestamp: as_of.unwrap_or_else(|| self.clock.now()).into(),
+            timestamp: as_of.unwrap_or_else(|| self.node.clock.now()).into(),
             spans: vec![Span::new(layout::system_span().start, layout::KEY_MAX).into()],
-            expires_nanos: Some(self.clock.wall_nanos().saturating_add(timeout)),
+            expires_nanos: Some(self.node.clock.wall_nanos().saturating_add(timeout)),
         };
         let mut batch = Batch::new();
         protection.put(&mut batch);
-        sql(self.kv.send(batch, None, None).await).map(|_| protection.owner)
+        sql(self.node.kv.send(batch, None, None).await).map(|_| protection.owner)
     }
 
     async fn create_backup_job(&self, id: i64, user: &str, spec: &BackupSpec) -> Result<()> {
-        let restarts = if spec.as_of.is_some() { 0 } else { self.limits.backup_restarts };
+        let restarts = if spec.as_of.is_some() { 0 } else { self.node.limits.backup_restarts };
         let (writes, notices) = Box::pin(self.plan_backup(id, spec, restarts)).await?;
-        let now = self.clock.wall_nanos();
+        let now = self.node.clock.wall_nanos();
         let record = JobRecord::new(id, JobKind::Backup, spec.description.clone(), user, now);
-        let mut record = record.of_role(&self.catalog().pin().await?.data());
+        let mut record = record.of_role(&self.node.catalog().pin().await?.data());
         (record.is_revertible, record.notices) = (true, notices);
-        self.create_job(&record, writes).await.map(drop)
+        self.node.jobs.create_job(&record, writes).await.map(drop)
     }
 
     /// Plans an incremental backup anew, with a later end, if another has taken its place. Returns
@@ -178,7 +175,7 @@ impl SqlNode {
     ) -> Result<(Batch, Vec<String>)> {
         let repository = self.destinations.open(&spec.collection).await.map_err(backup_error)?;
         let end = self.backup_end(spec.as_of).await?;
-        let present = spec.as_of.map_or(end, |_| self.clock.now());
+        let present = spec.as_of.map_or(end, |_| self.node.clock.now());
         let notice = Box::pin(self.detect_older_copy(&repository, present)).await?;
         let status = self.backup_status().await?;
         if let Some(schedule) = spec.keep_protected.and_then(|it| it.schedule) {
@@ -192,7 +189,7 @@ impl SqlNode {
                 floor.utc()
             )));
         }
-        let start = Start { node: self, id: id.cast_unsigned(), spec, repository, end, status };
+        let start = Start { backups: self, id: id.cast_unsigned(), spec, repository, end, status };
         let mut notices = Vec::from_iter(notice);
         let Placed { pending, revision_history, contents } = start.place(&mut notices).await?;
         let plan = Plan {
@@ -211,23 +208,23 @@ impl SqlNode {
         let from = plan.interval().since.unwrap_or(contents.history_from);
         let mut writes = Batch::new();
         plan.put(id, &mut writes);
-        plan.protection(self, (OwnerKind::Job, id), from, &contents.spans).put(&mut writes);
+        plan.protection(&self.node, (OwnerKind::Job, id), from, &contents.spans).put(&mut writes);
         Ok((writes, notices))
     }
 
     /// Returns the end time of a backup, once this node's clock has reached it.
     async fn backup_end(&self, as_of: Option<Timestamp>) -> Result<Timestamp> {
-        let now = self.clock.now();
+        let now = self.node.clock.now();
         if let Some(as_of) = as_of {
             let future = || invalid("AS OF SYSTEM TIME: cannot specify timestamp in the future");
             return if as_of > now { Err(future()) } else { Ok(as_of) };
         }
         // An acknowledged write may have the timestamp of a clock that is ahead. Users name the end
         // in microseconds.
-        let latest = now.add_nanos(nanos(self.clock.max_offset())).wall_nanos;
+        let latest = now.add_nanos(nanos(self.node.clock.max_offset())).wall_nanos;
         let end = Timestamp::new((latest / 1000 + 1).saturating_mul(1000), 0);
-        while let Some(left) = end.wall_nanos.checked_sub(self.clock.now().wall_nanos) {
-            self.timer.sleep(Duration::from_nanos(left + 1)).await;
+        while let Some(left) = end.wall_nanos.checked_sub(self.node.clock.now().wall_nanos) {
+            self.node.timer.sleep(Duration::from_nanos(left + 1)).await;
         }
         Ok(end)
     }
@@ -250,7 +247,7 @@ impl Start<'_> {
                 Err(error) => notices.push(format!("this is a full backup: {}", error.message)),
             },
         }
-        let claim = self.node.collection_claim(&self.status, self.spec.take_over);
+        let claim = self.backups.collection_claim(&self.status, self.spec.take_over);
         notices.extend(self.repository.claim(claim).await.map_err(backup_error)?);
         let pending = PendingBackup::full(self.id, self.end);
         let placed = self.read_contents(pending, self.spec.revision_history).await?;
@@ -269,21 +266,21 @@ impl Start<'_> {
         };
         let Some(chain) = chain.map_err(backup_error)? else { return Ok(None) };
         self.check_base(&chain)?;
-        if !self.node.has_receipt(&chain).await? {
+        if !self.backups.has_receipt(&chain).await? {
             return Err(cannot_continue(format!(
                 "the cluster has no record of the newest backup of {}, so its stores may have been \
                  put back from an older copy",
                 chain.name()
             )));
         }
-        if Box::pin(self.node.has_lost_its_end(&self.repository, &chain)).await? {
+        if Box::pin(self.backups.has_lost_its_end(&self.repository, &chain)).await? {
             return Err(cannot_continue(format!("{} has lost its newest backup", chain.name())));
         }
         // A chain that has lost a file cannot be restored, however much is added to it.
         self.repository.check_files(&chain).await.map_err(backup_error)?;
         let end = match self.spec.as_of {
             // A backup that began after this one has already finished.
-            None if chain.last().end >= self.end => self.node.backup_end(None).await?,
+            None if chain.last().end >= self.end => self.backups.backup_end(None).await?,
             _ => self.end,
         };
         let pending = PendingBackup::incremental(self.id, end, &chain).map_err(backup_error)?;
@@ -303,7 +300,7 @@ impl Start<'_> {
         if has_history && chain.backups().iter().any(|it| !it.lineage.series.is_empty()) {
             return Ok(true);
         }
-        Ok(self.node.schedules().await?.iter().any(|it| {
+        Ok(self.backups.schedules().await?.iter().any(|it| {
             it.state.chain.as_deref() == Some(chain.name()) && (has_history || it.revision_history)
         }))
     }
@@ -314,7 +311,7 @@ impl Start<'_> {
         revision_history: bool,
     ) -> Result<Placed> {
         let interval = Interval::of(&pending, revision_history);
-        let contents = self.node.read_contents(&self.spec.scope, interval).await?;
+        let contents = self.backups.read_contents(&self.spec.scope, interval).await?;
         Ok(Placed { pending, revision_history, contents })
     }
 
@@ -343,7 +340,7 @@ impl Start<'_> {
 
     fn check_base(&self, chain: &Chain) -> Result<()> {
         let (base, name) = (chain.last(), chain.name());
-        if base.cluster_id != self.node.env.cluster_id {
+        if base.cluster_id != self.backups.node.env.cluster_id {
             Err(cannot_continue(format!("backup {name} is of another cluster")))
         } else if base.lineage.recovery_epoch != self.status.recovery_epoch {
             let reason = format!("the cluster was recovered from a loss of quorum after {name}");
@@ -365,7 +362,7 @@ impl Start<'_> {
     /// Fails if garbage collection has passed `needed` in some of `spans`.
     async fn check_not_collected(&self, spans: &SpanSet, needed: Timestamp) -> Result<()> {
         let Some(hull) = spans.hull() else { return Ok(()) };
-        let ranges = ranges::load(self.node, &hull, false).await?.into_iter();
+        let ranges = ranges::load(&self.backups.node, &hull, false).await?.into_iter();
         let ranges =
             ranges.filter(|it| spans.overlaps(&Span::new(it.start().clone(), it.end().clone())));
         match ranges.filter_map(|it| it.status?.gc_threshold).map(Timestamp::from).max() {

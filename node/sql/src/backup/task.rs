@@ -3,14 +3,12 @@
 //! A task is a request and a response, without state on the worker. The worker stops when the
 //! coordinator drops the call, but a task may still run twice, also at the same time.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use crdb_keys::NodeId;
 use crdb_value::{Result, SqlError, SqlState};
 use prost::{Enumeration, Message};
 
-use crate::node::SqlNode;
+use super::Backups;
 
 /// The type of a task. Sent from `Version::BACKUPS` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
@@ -58,17 +56,17 @@ fn encode(message: impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
-impl SqlNode {
+impl Backups {
     /// Runs a task on `worker`, which may be this node. Fails with 57P03 if the worker does not
     /// respond. An error loses its detail, which may quote a row.
     pub(super) async fn run_task<R: Message + Default>(
-        self: &Arc<Self>,
+        &self,
         worker: NodeId,
         kind: TaskKind,
         task: &impl Message,
     ) -> Result<R> {
         let request = encode(TaskRequest { kind: kind.into(), body: task.encode_to_vec().into() });
-        let response = match self.peers() {
+        let response = match self.node.peers() {
             Some(peers) => peers.run_task(worker, request).await.map_err(|reason| {
                 let message = format!("{worker} did not finish a task: {reason}");
                 SqlError::new(SqlState::CANNOT_CONNECT_NOW, message)
@@ -91,7 +89,7 @@ impl SqlNode {
 
     /// Runs a task that [`SqlPeers::run_task`](crate::SqlPeers::run_task) has delivered, and
     /// returns its response. It compresses and encrypts, so it should have a thread of its own.
-    pub async fn serve_task(self: &Arc<Self>, request: Bytes) -> Bytes {
+    pub async fn serve_task(&self, request: Bytes) -> Bytes {
         encode(match self.dispatch_task(request).await {
             Ok(body) => TaskResponse { body, ..TaskResponse::default() },
             Err(error) => TaskResponse {
@@ -103,7 +101,7 @@ impl SqlNode {
         })
     }
 
-    async fn dispatch_task(self: &Arc<Self>, request: Bytes) -> Result<Bytes> {
+    async fn dispatch_task(&self, request: Bytes) -> Result<Bytes> {
         let TaskRequest { kind, body } = decode(request)?;
         match TaskKind::try_from(kind) {
             Ok(TaskKind::Export) => Box::pin(self.run_export_task(decode(body)?)).await.map(encode),

@@ -213,7 +213,7 @@ impl Catalog {
         Self { kv, clock, timer, limits, state: Mutex::new(state), late_writes, history }
     }
 
-    /// See [`crate::SqlNode::set_liveness_expiration`].
+    /// See [`crate::NodeRuntime::set_liveness_expiration`].
     pub(crate) fn set_liveness_expiration(&self, expiration: Timestamp) {
         let mut state = self.state.lock();
         if state.lease.is_valid_at(self.clock.now().wall_nanos) {

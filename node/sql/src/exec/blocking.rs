@@ -26,7 +26,7 @@ impl Operator for BlockingOp<'_> {
             }
             Self::Show(plan) => {
                 let params = Params { types: &plan.param_types, values: ctx.params };
-                (ctx.info.tables.show_rows)(ctx.info, &plan.show, params).await?
+                ctx.info.tables.show_rows(ctx.info, &plan.show, params).await?
             }
             Self::WorkTable(number) => ctx.work_tables.get(number).cloned().ok_or_else(|| {
                 SqlError::internal("a work table was read outside its recursive query")

@@ -30,7 +30,7 @@ impl Operator for VirtualOp<'_> {
         if let Some(rows) = &mut self.rows {
             return rows.next(ctx).await;
         }
-        let rows = (ctx.info.tables.rows)(ctx.info, self.table, &self.keys).await?;
+        let rows = ctx.info.tables.rows(ctx.info, self.table, &self.keys).await?;
         self.rows = Some(BlockingOp::Rows(rows.into_iter()));
         Ok(Some(Vec::new()))
     }

@@ -8,9 +8,8 @@ use crdb_keys::{Key, layout};
 use crdb_value::Result;
 use futures::future::{Either, select};
 
-use super::{Claim, JobKind, JobRecord, JobStatus};
+use super::{Claim, JobKind, JobRecord, JobRegistry, JobStatus};
 use crate::kv::{Batch, retry_error};
-use crate::node::SqlNode;
 
 /// A conditional write that goes with a catalog version: of a job's record, or of a record that the
 /// job restores.
@@ -30,7 +29,7 @@ impl JobWrite {
 
 /// A job that this node has claimed.
 pub(crate) struct ClaimedJob<'a> {
-    node: &'a SqlNode,
+    registry: &'a JobRegistry,
     token: u64,
     /// The record with the progress since the last checkpoint.
     pub(crate) record: JobRecord,
@@ -45,7 +44,7 @@ pub(crate) struct ClaimedJob<'a> {
     pub(crate) has_timed_out: bool,
 }
 
-impl SqlNode {
+impl JobRegistry {
     /// Whether any node may claim a job.
     pub(crate) fn is_claimable(&self, job: &JobRecord) -> bool {
         let timeout = crdb_keys::nanos(self.limits.job_claim_timeout);
@@ -72,7 +71,7 @@ impl SqlNode {
             }
         }
         Ok(Some(ClaimedJob {
-            node: self,
+            registry: self,
             token,
             record,
             stored,
@@ -92,7 +91,7 @@ impl ClaimedJob<'_> {
 
     /// Like [`Self::save`], atomically with `writes` to the system range.
     pub(crate) async fn save_with(&mut self, writes: Batch) -> Result<()> {
-        let saved = self.node.replace_job(&self.stored, &mut self.record, writes).await?;
+        let saved = self.registry.replace_job(&self.stored, &mut self.record, writes).await?;
         self.stored = saved.ok_or_else(|| retry_error("the job has changed"))?;
         Ok(())
     }
@@ -100,8 +99,8 @@ impl ClaimedJob<'_> {
     /// Stores the progress if that is due. Fails like [`Self::save`], and if the claim was given
     /// up.
     pub(crate) async fn checkpoint(&mut self) -> Result<()> {
-        let interval = crdb_keys::nanos(self.node.limits.job_checkpoint_interval);
-        if self.node.clock.wall_nanos() < self.record.modified_nanos.saturating_add(interval) {
+        let interval = crdb_keys::nanos(self.registry.limits.job_checkpoint_interval);
+        if self.registry.clock.wall_nanos() < self.record.modified_nanos.saturating_add(interval) {
             return Ok(());
         }
         if self.is_brief {
@@ -114,7 +113,7 @@ impl ClaimedJob<'_> {
     /// Awaits `work`, and meanwhile stores the record to keep the claim. Drops the work
     /// and fails like [`Self::save`] after PAUSE, CANCEL or the loss of the claim.
     pub(crate) async fn while_renewing<T>(&mut self, work: impl Future<Output = T>) -> Result<T> {
-        let (node, mut work) = (self.node, Box::pin(work));
+        let (node, mut work) = (self.registry, Box::pin(work));
         let interval = node.limits.job_renewal_interval;
         loop {
             let since = node.clock.wall_nanos().saturating_sub(self.record.modified_nanos);
@@ -138,7 +137,7 @@ impl ClaimedJob<'_> {
 
     /// Reads the record again, and returns whether the claim still holds.
     pub(crate) async fn reload(&mut self) -> Result<bool> {
-        let Some((record, Some(stored))) = self.node.read_job(self.record.id).await? else {
+        let Some((record, Some(stored))) = self.registry.read_job(self.record.id).await? else {
             return Ok(false);
         };
         (self.record, self.stored) = (record, stored);
@@ -152,12 +151,9 @@ impl ClaimedJob<'_> {
 
     /// Archives a job whose stored record is finished.
     pub(crate) async fn archive(self) -> Result<()> {
-        if self.record.kind() == JobKind::Backup {
-            self.node.record_backup(&self.record).await?;
-        }
         if matches!(self.record.kind(), JobKind::Backup | JobKind::Restore) {
-            self.node.delete_job_details(self.record.id).await?;
+            self.registry.delete_job_details(self.record.id).await?;
         }
-        self.node.archive_job(self.record.id, self.stored).await
+        self.registry.archive_job(self.record.id, self.stored).await
     }
 }

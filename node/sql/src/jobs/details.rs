@@ -8,11 +8,10 @@ use crdb_keys::{Span, layout};
 use crdb_kv::SendError;
 use crdb_value::{Result, SqlError};
 
-use super::{JobRecord, JobWrite};
+use super::{JobRecord, JobRegistry, JobWrite};
 use crate::kv::{Batch, ResumeSpan, sql, to_sql_error};
-use crate::node::SqlNode;
 
-impl SqlNode {
+impl JobRegistry {
     /// Creates a job together with `writes` to the system range, such as its details. Returns
     /// false, and writes nothing, if the job exists.
     pub(crate) async fn create_job(&self, record: &JobRecord, writes: Batch) -> Result<bool> {

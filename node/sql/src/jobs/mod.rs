@@ -2,7 +2,7 @@
 //!
 //! A job is a record in the system range. One node at a time has a *claim* on it, and renews that
 //! with each checkpoint. If the claim expires, any node adopts the job and resumes from the
-//! checkpoint. This module stores and controls jobs; `schema` and `backup` run them.
+//! checkpoint. This module stores, controls and runs jobs. Each kind has its own [`JobRunner`].
 //!
 //! ```text
 //! running ─┬─────────────────────────────────▶ succeeded
@@ -17,15 +17,16 @@
 //! 2. A node may go on working until then, so all work between checkpoints is safe to run twice.
 //! 3. A catalog version that a job publishes is written in one batch with the job's record.
 
-mod backup_status;
 mod claim;
 mod details;
-mod edit_key;
 mod record;
+mod registry;
+mod runner;
 mod store;
 
-pub use backup_status::BackupStatus;
 pub(crate) use claim::{ClaimedJob, JobWrite};
 pub use crdb_sqlfront::ast::JobCommand;
 pub use record::JobInfo;
 pub(crate) use record::{Claim, DroppedKeys, JobKind, JobRecord, JobStatus};
+pub use registry::JobRegistry;
+pub(crate) use runner::{JobRunner, is_transient};

@@ -5,14 +5,13 @@ use crdb_keys::layout;
 use crdb_kv::SendError;
 use crdb_value::{Result, SqlError, SqlState};
 
-use super::{JobCommand, JobInfo, JobKind, JobRecord, JobStatus};
+use super::{JobCommand, JobInfo, JobRecord, JobRegistry, JobStatus};
 use crate::kv::{Batch, retry_error, sql, to_sql_error};
-use crate::node::SqlNode;
 
 /// The share of finished jobs after which old records are deleted, as 1 in this number.
 const PRUNE_EVERY: u64 = 64;
 
-impl SqlNode {
+impl JobRegistry {
     /// Reads a job, with its stored bytes if it is among the active jobs.
     pub(crate) async fn read_job(&self, id: i64) -> Result<Option<(JobRecord, Option<Bytes>)>> {
         let mut batch = Batch::new();
@@ -75,7 +74,11 @@ impl SqlNode {
     }
 
     /// Applies `edit` to the record of a job, and stores it if it changed.
-    async fn edit_job(&self, id: i64, edit: impl Fn(&mut JobRecord) -> Result<()>) -> Result<()> {
+    pub(crate) async fn edit_job(
+        &self,
+        id: i64,
+        edit: impl Fn(&mut JobRecord) -> Result<()>,
+    ) -> Result<()> {
         for _ in 0..self.limits.schema_change_tries {
             let missing = || {
                 SqlError::new(
@@ -92,30 +95,6 @@ impl SqlNode {
             }
         }
         Err(retry_error("too many concurrent changes of the job"))
-    }
-
-    /// Reverts the schema changes that the recovery from a loss of quorum at `epoch` has
-    /// interrupted. Their checkpoints may have survived the rows that they had copied. After
-    /// [`Self::fence_backups`] for the same recovery, this does nothing.
-    pub async fn revert_schema_changes(&self, epoch: u64) -> Result<()> {
-        let jobs = self.active_jobs().await?;
-        // After the list, so that it has no job that began once another node had finished.
-        if self.backup_status().await?.recovery_epoch >= epoch {
-            return Ok(());
-        }
-        let message = "the cluster was recovered from a loss of quorum during the schema change";
-        let error = SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
-            .with_hint("Run the statement again.");
-        for job in jobs.iter().filter(|it| it.kind() == JobKind::SchemaChange) {
-            let revert = |job: &mut JobRecord| {
-                if job.is_revertible {
-                    job.revert(&error);
-                }
-                Ok(())
-            };
-            self.edit_job(job.id, revert).await?;
-        }
-        Ok(())
     }
 
     /// Pauses, resumes or cancels a job. Its node follows at its next checkpoint.

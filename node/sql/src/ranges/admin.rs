@@ -9,11 +9,11 @@ use crdb_value::{Result, SqlError};
 use super::status;
 use crate::activity::CancelFlag;
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// Splits at `key`, and returns the descriptor of the range that starts there.
 pub(crate) async fn split_range(
-    node: &SqlNode,
+    node: &NodeRuntime,
     key: &Key,
     until: Timestamp,
 ) -> Result<kv::RangeDescriptor> {
@@ -47,7 +47,7 @@ fn first(responses: Vec<kv::Response>) -> Option<response::Kind> {
 
 /// Adds a range to its leaseholder's replicate queue.
 pub(crate) async fn enqueue(
-    node: &SqlNode,
+    node: &NodeRuntime,
     request: kv::EnqueueRequest,
 ) -> std::result::Result<(), SendError> {
     let mut batch = Batch::new();
@@ -57,7 +57,11 @@ pub(crate) async fn enqueue(
 
 /// Asks the leaseholder of the range at `key` to rebalance it, until nothing changes or the range
 /// is blocked.
-pub(crate) async fn rebalance_range(node: &SqlNode, key: Key, cancel: &CancelFlag) -> Result<()> {
+pub(crate) async fn rebalance_range(
+    node: &NodeRuntime,
+    key: Key,
+    cancel: &CancelFlag,
+) -> Result<()> {
     let mut before = None;
     for _ in 0..node.limits.relocation_polls {
         cancel.check()?;

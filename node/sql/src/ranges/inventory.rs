@@ -10,7 +10,7 @@ use crdb_proto::admin::ZoneSummary;
 
 use super::pretty;
 use crate::catalog::{CatalogData, Identity, NO_ROLE, Rights, TableDesc, ZoneObject};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// The kind of an [`InventoryObject`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub struct Inventory {
     zones: BTreeMap<u64, ZoneSummary>,
 }
 
-impl SqlNode {
+impl NodeRuntime {
     /// Returns the inventory as `user` sees it, or `None` until the node has read the catalog.
     #[must_use]
     pub fn inventory(&self, user: &str) -> Option<Inventory> {

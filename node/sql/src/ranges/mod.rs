@@ -30,7 +30,7 @@ pub(crate) use keys::pretty;
 use prost::Message as _;
 
 use crate::kv::{Batch, sql, to_sql_error};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// A range's descriptor and the status that its leaseholder reported.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +60,7 @@ impl RangeInfo {
     }
 }
 
-impl SqlNode {
+impl NodeRuntime {
     /// Lists all ranges in key order, with their statistics.
     pub async fn ranges(&self) -> Result<Vec<RangeInfo>> {
         load(self, &Span::new(layout::KEY_MIN, layout::KEY_MAX), true).await
@@ -73,7 +73,11 @@ impl SqlNode {
 }
 
 /// Lists the ranges that overlap `span`, in key order.
-pub(crate) async fn load(node: &SqlNode, span: &Span, with_stats: bool) -> Result<Vec<RangeInfo>> {
+pub(crate) async fn load(
+    node: &NodeRuntime,
+    span: &Span,
+    with_stats: bool,
+) -> Result<Vec<RangeInfo>> {
     let hints = read_meta(node, span).await?;
     let mut found: BTreeMap<Key, RangeInfo> = BTreeMap::new();
     let mut unavailable: BTreeSet<Key> = BTreeSet::new();
@@ -111,7 +115,7 @@ pub(crate) async fn load(node: &SqlNode, span: &Span, with_stats: bool) -> Resul
 
 /// Returns the range that contains `key`, falling back to its meta entry if it is unavailable.
 async fn status_or_meta(
-    node: &SqlNode,
+    node: &NodeRuntime,
     key: &Key,
     hints: &[RangeDescriptor],
     with_stats: bool,
@@ -136,7 +140,7 @@ fn from_meta(key: &Key, hints: &[RangeDescriptor]) -> Result<RangeInfo> {
 
 /// Requests the status of the range that contains `key` from its leaseholder.
 pub(crate) async fn status(
-    node: &SqlNode,
+    node: &NodeRuntime,
     key: Key,
     with_stats: bool,
 ) -> std::result::Result<RangeInfo, SendError> {
@@ -144,7 +148,10 @@ pub(crate) async fn status(
 }
 
 /// Whether the leaseholders store nothing in `span`: no version of any age and no intent.
-pub(crate) async fn is_empty(node: &SqlNode, span: &Span) -> std::result::Result<bool, SendError> {
+pub(crate) async fn is_empty(
+    node: &NodeRuntime,
+    span: &Span,
+) -> std::result::Result<bool, SendError> {
     let mut key = span.start.clone();
     while key < span.end {
         let request =
@@ -159,7 +166,7 @@ pub(crate) async fn is_empty(node: &SqlNode, span: &Span) -> std::result::Result
 }
 
 async fn request_status(
-    node: &SqlNode,
+    node: &NodeRuntime,
     request: kv::RangeStatusRequest,
 ) -> std::result::Result<RangeInfo, SendError> {
     let invalid = |message: &str| SendError::Invalid { message: message.to_owned() };
@@ -176,7 +183,7 @@ async fn request_status(
 }
 
 /// Reads the meta entries of the ranges that overlap `span`, in key order.
-async fn read_meta(node: &SqlNode, span: &Span) -> Result<Vec<RangeDescriptor>> {
+async fn read_meta(node: &NodeRuntime, span: &Span) -> Result<Vec<RangeDescriptor>> {
     let mut left =
         vec![Span::new(layout::meta_lookup_span(&span.start).start, layout::meta_span().end)];
     let mut hints = Vec::new();
@@ -202,7 +209,7 @@ fn corrupt_error(why: &str) -> SqlError {
 }
 
 /// The localities of the nodes, such as `region=us-east,az=b`.
-pub(crate) async fn localities(node: &SqlNode) -> Result<BTreeMap<u32, String>> {
+pub(crate) async fn localities(node: &NodeRuntime) -> Result<BTreeMap<u32, String>> {
     let mut batch = Batch::new();
     batch.scan(&layout::node_descriptor_span(), 0, 0, false);
     let mut found = BTreeMap::new();

@@ -1,7 +1,6 @@
 //! The first step of CREATE INDEX, DROP INDEX and the changes of constraints: the descriptor gets
 //! the element in its initial state, and a job does the rest (`elements`).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_settings::{Dialect, Version};
@@ -9,6 +8,7 @@ use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::AlterTableAction as Action;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::change::Decision;
 use super::ddl::find_table;
 use super::publish::Applied;
@@ -23,7 +23,6 @@ use crate::catalog::elements::{IndexState, Validity};
 use crate::catalog::{Access, DescState, TableDesc, TableName, undefined_index, undefined_table};
 use crate::context::SessionInfo;
 use crate::jobs::{Claim, JobKind, JobRecord, JobWrite};
-use crate::node::SqlNode;
 use crate::planted::PlantedSqlBug;
 
 /// A statement that may start a schema change job.
@@ -47,16 +46,16 @@ pub(crate) enum ElementName<'a> {
     Constraint(&'a str),
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Applies `edit` to a table once it has no other job, and runs a job if the edit needs one.
     /// Returns the notices.
     pub(super) async fn alter_table(
-        self: &Arc<Self>,
+        &self,
         statement: &SchemaStatement<'_>,
         name: &TableName,
         edit: &(dyn Fn(&mut TableEdits<'_>, &TableDesc) -> Result<()> + Sync),
     ) -> Result<Vec<String>> {
-        self.require_version(Version::INDEXES, "indexes and constraints").await?;
+        self.node.require_version(Version::INDEXES, "indexes and constraints").await?;
         // The job may have to wait for the session's own transaction.
         if statement.info.schema_txn().is_none() {
             self.finish_abandoned_job(name).await?;
@@ -88,8 +87,11 @@ impl SqlNode {
                 let has_zones = new.elements.rewrite.is_some()
                     || [table, new].iter().any(|it| !it.primary.partitioning.partitions.is_empty());
                 if has_job {
-                    let text =
-                        statement.text.chars().take(self.limits.statement_text_bytes).collect();
+                    let text = statement
+                        .text
+                        .chars()
+                        .take(self.node.limits.statement_text_bytes)
+                        .collect();
                     let mut job = JobRecord::new(
                         statement.job,
                         JobKind::SchemaChange,
@@ -98,7 +100,8 @@ impl SqlNode {
                         now,
                     )
                     .of_role(snapshot);
-                    job.claim = Some(Claim { node: self.node_id.get(), token: statement.token });
+                    job.claim =
+                        Some(Claim { node: self.node.node_id.get(), token: statement.token });
                     (job.table, job.is_revertible) = (table.id, is_revertible);
                     edits.change.jobs.push(JobWrite::create(&job));
                     edits.edit(table).elements.job = Some(job.id);
@@ -115,13 +118,13 @@ impl SqlNode {
             notices.extend(job.notices);
             version = job.catalog_version;
         }
-        CatalogWait::new(version).writers_of(new_parents).run(self).await.map(|()| notices)
+        CatalogWait::new(version).writers_of(new_parents).run(&self.node).await.map(|()| notices)
     }
 
     /// Returns the state in which a new index of `table` starts.
     pub(super) fn first_index_state(&self, table: &TableDesc) -> IndexState {
         match table.primary.partitioning.partitions.is_empty() {
-            _ if self.has_bug(PlantedSqlBug::SkipDeleteOnly) => IndexState::WriteOnly,
+            _ if self.node.has_bug(PlantedSqlBug::SkipDeleteOnly) => IndexState::WriteOnly,
             true => IndexState::DeleteOnly,
             false => IndexState::Planned,
         }
@@ -129,7 +132,7 @@ impl SqlNode {
 
     /// Runs CREATE INDEX, and returns the notices.
     pub(crate) async fn create_index(
-        self: &Arc<Self>,
+        &self,
         statement: &SchemaStatement<'_>,
         name: &TableName,
         create: &ast::CreateIndex,
@@ -160,12 +163,12 @@ impl SqlNode {
 
     /// Runs the actions of an ALTER TABLE, and returns the notices.
     pub(crate) async fn run_actions(
-        self: &Arc<Self>,
+        &self,
         statement: &SchemaStatement<'_>,
         name: &TableName,
         actions: &[Action],
     ) -> Result<Vec<String>> {
-        let is_current = self.has_version(Version::MIGRATIONS).await?;
+        let is_current = self.node.has_version(Version::MIGRATIONS).await?;
         self.alter_table(statement, name, &|edits, table| {
             if let [action] = actions
                 && self.alter_constraint(statement.info, edits, table, action)?
@@ -173,7 +176,9 @@ impl SqlNode {
                 return Ok(());
             }
             if !is_current {
-                return Err(self.version_error(Version::MIGRATIONS, "changes of columns and keys"));
+                return Err(self
+                    .node
+                    .version_error(Version::MIGRATIONS, "changes of columns and keys"));
             }
             self.begin_alteration(edits, statement.info, table, actions)
         })
@@ -221,7 +226,7 @@ impl SqlNode {
 
     /// Runs DROP INDEX for one index, and returns the notices.
     pub(crate) async fn drop_index(
-        self: &Arc<Self>,
+        &self,
         statement: &SchemaStatement<'_>,
         table: &TableName,
         index: ElementName<'_>,

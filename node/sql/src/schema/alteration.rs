@@ -23,6 +23,7 @@ use std::sync::Arc;
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::change::{Change, Decision, mark_table};
 use super::rewrite::{check_copyable, layout_of};
 use super::table_edits::TableEdits;
@@ -35,7 +36,6 @@ use crate::catalog::columns::translate_sql;
 use crate::catalog::elements::{IndexState, Rewrite, SecondaryIndex, Validity};
 use crate::catalog::{CatalogData, ColumnDesc, Need, Object, SequenceDesc, Snapshot, TableDesc};
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
 /// Lists the indexes of `of` that `other` lacks, in `state` and over the columns of `other`.
 fn indexes_missing_in(of: &TableDesc, other: &TableDesc, state: IndexState) -> Vec<SecondaryIndex> {
@@ -70,7 +70,7 @@ fn check_dependents(
     Ok(trial.notices)
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Starts the alteration of a table, or completes it if it needs no work on rows and no wait.
     pub(super) fn begin_alteration(
         &self,
@@ -156,8 +156,8 @@ impl SqlNode {
     ) -> Result<()> {
         let is_overdue = |table: &&Arc<TableDesc>| {
             let ended = table.elements.alteration.as_ref().map_or(0, |it| it.ended_pauses);
-            let limit = self.limits.table_pause.saturating_mul(ended.saturating_add(1));
-            table.is_paused() && self.catalog().elapsed_since(table.modified_nanos) > limit
+            let limit = self.node.limits.table_pause.saturating_mul(ended.saturating_add(1));
+            table.is_paused() && self.node.catalog().elapsed_since(table.modified_nanos) > limit
         };
         for table in tables.iter().filter_map(|id| catalog.table_by_id(*id)).filter(is_overdue) {
             self.change_catalog(|snapshot, now| {

@@ -18,11 +18,11 @@ use crdb_value::Result;
 use crdb_value::names::quote_literal;
 use crdb_zoneconfig::{Field, FieldValue, ZoneConfig};
 
+use super::SchemaChanger;
 use super::change::Change;
 use super::topology::{REGION, Topology};
 use crate::catalog::partition::Partition;
 use crate::catalog::{Snapshot, TableDesc, ZoneObject};
-use crate::node::SqlNode;
 
 /// The actor that a zone's history records for automatic changes.
 const ACTOR: &str = "sql.partition.auto_zones";
@@ -36,18 +36,18 @@ pub(crate) struct Placement {
     began: u64,
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Collects the placement inputs for a statement that writes partitions. Fails if the cluster
     /// version does not support partitions yet.
     pub(crate) async fn placement(&self) -> Result<Placement> {
-        self.require_version(Version::PLACEMENT, "partitions").await?;
+        self.node.require_version(Version::PLACEMENT, "partitions").await?;
         let topology = self.topology().await?;
-        let automatic = match self.settings.get(PARTITION_AUTO_ZONES) {
+        let automatic = match self.node.settings.get(PARTITION_AUTO_ZONES) {
             AutoZones::Auto => topology.is_inferred(),
             AutoZones::On => true,
             AutoZones::Off => false,
         };
-        Ok(Placement { topology, automatic, began: self.clock.wall_nanos() })
+        Ok(Placement { topology, automatic, began: self.node.clock.wall_nanos() })
     }
 }
 

@@ -18,6 +18,7 @@ use crdb_kv::{AsOf, TxnOptions};
 use crdb_proto::kv::TxnPriority;
 use crdb_value::{Result, Row, SqlState};
 
+use super::SchemaChanger;
 use super::rekey::check_fits_key;
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::analyze::{job_rules, statement_env};
@@ -31,7 +32,6 @@ use crate::exec::{
 };
 use crate::jobs::ClaimedJob;
 use crate::kv::{Batch, retry_error, sql};
-use crate::node::SqlNode;
 use crate::plan::TableRules;
 use crate::planted::PlantedSqlBug;
 use crate::schema_txn::Loan;
@@ -114,10 +114,10 @@ fn is_filling(table: &TableDesc) -> bool {
     table.elements.alteration.as_ref().is_some_and(|it| it.stage() == Stage::Fill)
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Returns the context of a pass. Defaults are computed as the statement's user would.
-    fn job_info(self: &Arc<Self>, catalog: Arc<CatalogData>, table: &TableDesc) -> SessionInfo {
-        let mut info = SessionInfo::of_job(self, catalog);
+    fn job_info(&self, catalog: Arc<CatalogData>, table: &TableDesc) -> SessionInfo {
+        let mut info = SessionInfo::of_job(&self.node, catalog);
         let work = table.elements.alteration.as_ref().filter(|_| is_filling(table));
         if let Some(settings) = work.and_then(|it| it.settings.as_ref()) {
             info.env = statement_env(&info, settings);
@@ -128,7 +128,7 @@ impl SqlNode {
     /// Backfills the write-only indexes of a table and validates its new constraints, from the
     /// job's checkpoint on.
     pub(super) async fn process_rows(
-        self: &Arc<Self>,
+        &self,
         job: &mut ClaimedJob<'_>,
         table: &TableDesc,
     ) -> Result<()> {
@@ -141,13 +141,13 @@ impl SqlNode {
             job.record.next_key.clear();
         }
         // The planner needs statistics for the new index.
-        self.count_changed_rows(table, job.record.done);
+        self.node.count_changed_rows(table, job.record.done);
         Ok(())
     }
 
     /// Like [`Self::process_rows`], in a session's transaction that has locked the table.
     pub(super) async fn process_rows_in(
-        self: &Arc<Self>,
+        &self,
         Loan { kv, wait }: &mut Loan,
         catalog: &Arc<CatalogData>,
         table: &Arc<TableDesc>,
@@ -162,9 +162,10 @@ impl SqlNode {
                     kv.begin_statement();
                     let txn = StatementTxn::new(kv, false, wait.timeout);
                     let mut ctx = ExecCtx::new(&info, &[], &wait.cancel, &write_flag, txn);
-                    let chunk = self.run_chunk(&mut ctx, &rules, &span, self.limits.backfill_rows);
+                    let chunk =
+                        self.run_chunk(&mut ctx, &rules, &span, self.node.limits.backfill_rows);
                     let (rows, next) = Box::pin(chunk).await?;
-                    self.count_changed_rows(table, rows);
+                    self.node.count_changed_rows(table, rows);
                     span.start = next;
                 }
             }
@@ -173,7 +174,7 @@ impl SqlNode {
     }
 
     async fn run_pass(
-        self: &Arc<Self>,
+        &self,
         job: &mut ClaimedJob<'_>,
         table: &TableDesc,
         pass: Pass,
@@ -183,7 +184,7 @@ impl SqlNode {
         } else {
             "backfilling"
         };
-        let mut size = ChunkSize { rows: self.limits.backfill_rows, conflicts: 0 };
+        let mut size = ChunkSize { rows: self.node.limits.backfill_rows, conflicts: 0 };
         for mut span in spans_to_process(table)? {
             // Later rows get their entries and checks from their writers, and could be appended
             // forever.
@@ -199,7 +200,7 @@ impl SqlNode {
                         (job.record.done, job.record.next_key) = (job.record.done + rows, next);
                         activity.clone_into(&mut job.record.running_status);
                         size = ChunkSize {
-                            rows: (size.rows * 2).min(self.limits.backfill_rows),
+                            rows: (size.rows * 2).min(self.node.limits.backfill_rows),
                             conflicts: 0,
                         };
                     }
@@ -217,7 +218,7 @@ impl SqlNode {
                         * if matches!(pass, Pass::Primary | Pass::Secondary) { 2 } else { 1 };
                 }
                 job.checkpoint().await?;
-                self.timer.yield_to_foreground().await;
+                self.node.timer.yield_to_foreground().await;
             }
         }
         Ok(())
@@ -226,15 +227,15 @@ impl SqlNode {
     /// Whether each new unique index has as many entries as the table has rows, at one timestamp.
     async fn has_all_entries(&self, job: &mut ClaimedJob<'_>, table: &TableDesc) -> Result<bool> {
         "counting entries".clone_into(&mut job.record.running_status);
-        let as_of = Some(AsOf { timestamp: self.clock.now(), nearest: false });
-        let mut kv = self.txns.begin(TxnOptions { as_of, ..TxnOptions::default() });
+        let as_of = Some(AsOf { timestamp: self.node.clock.now(), nearest: false });
+        let mut kv = self.node.txns.begin(TxnOptions { as_of, ..TxnOptions::default() });
         let mut counts = BTreeSet::new();
         for index in new_unique_indexes(table).map(|it| it.id).chain([table.primary.id]) {
             let (mut spans, mut count) = (vec![layout::index_span(table.id, index)], 0);
             while let Some(span) = spans.pop() {
                 let mut batch = Batch::new();
-                batch.count(&span, self.limits.scan_rows);
-                let mut txn = StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout);
+                batch.count(&span, self.node.limits.scan_rows);
+                let mut txn = StatementTxn::new(&mut kv, true, self.node.limits.job_lock_timeout);
                 match txn.read(batch).await {
                     Ok(mut reply) => {
                         let (keys, rest) = reply.count(0)?;
@@ -256,12 +257,13 @@ impl SqlNode {
         let mut spans = vec![span.clone()];
         while let Some(rest) = spans.pop() {
             let priority = TxnPriority::PriorityLow;
-            let mut kv = self.txns.begin(TxnOptions { priority, ..TxnOptions::default() });
-            kv.set_lock_timeout(self.limits.job_lock_timeout);
+            let mut kv = self.node.txns.begin(TxnOptions { priority, ..TxnOptions::default() });
+            kv.set_lock_timeout(self.node.limits.job_lock_timeout);
             let mut batch = Batch::new();
             batch.scan(&rest, 1, 0, true);
-            let read =
-                StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout).read(batch).await;
+            let read = StatementTxn::new(&mut kv, true, self.node.limits.job_lock_timeout)
+                .read(batch)
+                .await;
             kv.rollback().await;
             match read {
                 // A page may hold nothing but deleted rows.
@@ -284,7 +286,7 @@ impl SqlNode {
 
     /// Returns the number of live keys in the ranges that overlap a span.
     async fn estimate_keys(&self, span: &Span) -> Result<u64> {
-        let ranges = crate::ranges::load(self, span, true).await?;
+        let ranges = crate::ranges::load(&self.node, span, true).await?;
         Ok(ranges
             .iter()
             .filter_map(|range| range.status.as_ref()?.stats)
@@ -295,13 +297,13 @@ impl SqlNode {
     /// Processes the first rows of `span` in one transaction. Returns their number and the next
     /// key.
     async fn process_chunk(
-        self: &Arc<Self>,
+        &self,
         job: i64,
         table: &TableDesc,
         span: &Span,
         (size, pass): (ChunkSize, Pass),
     ) -> Result<(u64, Key)> {
-        let snapshot = self.catalog().pin().await?;
+        let snapshot = self.node.catalog().pin().await?;
         let current = snapshot.table_by_id(table.id).filter(|it| it.modified == table.modified);
         let current = current.ok_or_else(|| retry_error("the table has changed"))?;
         let info = self.job_info(snapshot.data(), table);
@@ -310,14 +312,14 @@ impl SqlNode {
         let pin = snapshot.pin_tables(job.unsigned_abs().into(), uses);
         drop(snapshot);
         // Statements win conflicts, until a hot row has made several attempts fail.
-        let insists = size.conflicts > self.limits.optimistic_tries;
+        let insists = size.conflicts > self.node.limits.optimistic_tries;
         let priority = if insists { TxnPriority::PriorityNormal } else { TxnPriority::PriorityLow };
         let mut kv =
-            self.txns.begin(TxnOptions { priority, implicit: true, ..TxnOptions::default() });
+            self.node.txns.begin(TxnOptions { priority, implicit: true, ..TxnOptions::default() });
         pin.bind(&mut kv);
-        kv.set_lock_timeout(self.limits.job_lock_timeout);
+        kv.set_lock_timeout(self.node.limits.job_lock_timeout);
         let (cancel, write_flag) = (CancelFlag::new(), WriteFlag::default());
-        let mut txn = StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout);
+        let mut txn = StatementTxn::new(&mut kv, true, self.node.limits.job_lock_timeout);
         txn.locks_reads = insists;
         let mut ctx = ExecCtx::new(&info, &[], &cancel, &write_flag, txn);
         let outcome = match self.run_chunk(&mut ctx, &rules, span, size.rows).await {
@@ -339,9 +341,9 @@ impl SqlNode {
         rows: u64,
     ) -> Result<(u64, Key)> {
         let (mut batch, mut rest) = (Batch::new(), Vec::new());
-        batch.scan(span, rows, self.limits.rekey_bytes, false);
-        let mut reply = match self.has_bug(PlantedSqlBug::BackfillRevivesRows) {
-            true => sql(self.kv.send(batch, None, None).await)?,
+        batch.scan(span, rows, self.node.limits.rekey_bytes, false);
+        let mut reply = match self.node.has_bug(PlantedSqlBug::BackfillRevivesRows) {
+            true => sql(self.node.kv.send(batch, None, None).await)?,
             false => ctx.txn.read(batch).await?,
         };
         ctx.txn.locks_reads = false;

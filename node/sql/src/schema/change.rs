@@ -11,6 +11,7 @@ use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfig;
 
+use super::SchemaChanger;
 use crate::audit::AuditEvent;
 use crate::catalog::elements::Elements;
 use crate::catalog::{
@@ -18,7 +19,7 @@ use crate::catalog::{
 };
 use crate::jobs::{DroppedKeys, JobKind, JobRecord, JobWrite};
 use crate::kv::{Batch, retry_error, to_sql_error};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// The writes of one catalog version, computed from one snapshot.
 pub(crate) struct Change {
@@ -129,7 +130,7 @@ impl Change {
     }
 
     /// Adds the audit event of the change.
-    pub(super) fn record(&mut self, node: &SqlNode, event: &AuditEvent) {
+    pub(super) fn record(&mut self, node: &NodeRuntime, event: &AuditEvent) {
         let (key, value) = event.row(node);
         self.writes.push((key, Some(value)));
     }
@@ -178,12 +179,12 @@ fn concurrent_change_error() -> SqlError {
     )
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Records the dropped keys of a change as a job or, before `Version::INDEXES`, in the garbage
     /// list.
     pub(super) fn schedule_deletion(&self, snapshot: &Snapshot, change: &mut Change, now: u64) {
         let mut dropped = std::mem::take(&mut change.dropped);
-        if self.settings.get(CLUSTER_VERSION) < Version::INDEXES {
+        if self.node.settings.get(CLUSTER_VERSION) < Version::INDEXES {
             for DroppedKeys { table, index } in dropped {
                 let entry = DroppedSpan { id: change.take_id(), table, index, dropped_nanos: now };
                 change.writes.push((layout::dropped_span_key(entry.id), Some(entry.encode())));
@@ -200,8 +201,13 @@ impl SqlNode {
             name.map_or("a table", String::as_str)
         );
         dropped.sort_unstable();
-        let mut job =
-            JobRecord::new(self.env.unique_row_id(), JobKind::Deletion, description, "node", now);
+        let mut job = JobRecord::new(
+            self.node.env.unique_row_id(),
+            JobKind::Deletion,
+            description,
+            "node",
+            now,
+        );
         (job.total, job.dropped, job.catalog_version) =
             (dropped.len() as u64, dropped, snapshot.version() + 1);
         change.jobs.push(JobWrite::create(&job));
@@ -210,10 +216,10 @@ impl SqlNode {
     /// Waits a moment for an online change of the same object, and fails once the wait that began
     /// at `started` has exceeded its limit.
     pub(super) async fn pause_for_change(&self, started: u64) -> Result<()> {
-        if self.catalog().elapsed_since(started) > self.limits.schema_change_wait {
+        if self.node.catalog().elapsed_since(started) > self.node.limits.schema_change_wait {
             return Err(concurrent_change_error());
         }
-        self.catalog().pause(started).await;
+        self.node.catalog().pause(started).await;
         Ok(())
     }
 
@@ -224,13 +230,13 @@ impl SqlNode {
         &self,
         mut decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
     ) -> Result<(T, u64)> {
-        let (catalog, mark) = (self.catalog(), self.env.random_u64());
-        let started = self.clock.wall_nanos();
+        let (catalog, mark) = (self.node.catalog(), self.node.env.random_u64());
+        let started = self.node.clock.wall_nanos();
         let mut tries = 0;
-        while tries < self.limits.schema_change_tries {
+        while tries < self.node.limits.schema_change_tries {
             catalog.adopt_latest().await?;
             let snapshot = catalog.pin().await?;
-            let now = self.clock.wall_nanos();
+            let now = self.node.clock.wall_nanos();
             let (mut change, value) = match decide(&snapshot, now)? {
                 Decision::Done(value) => return Ok((value, snapshot.version())),
                 Decision::Wait | Decision::WaitFor(_) => {

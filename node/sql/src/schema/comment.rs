@@ -4,19 +4,19 @@ use crdb_settings::Version;
 use crdb_sqlfront::ast;
 use crdb_value::Result;
 
+use super::SchemaChanger;
 use crate::analyze::{Commented, commented};
 use crate::catalog::{EnumDesc, SchemaDesc, SequenceDesc};
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
-impl SqlNode {
+impl SchemaChanger {
     /// Runs COMMENT ON, and returns the notices.
     pub(crate) async fn comment(
         &self,
         info: &SessionInfo,
         comment: &ast::Comment,
     ) -> Result<Vec<String>> {
-        self.require_version(Version::MIGRATIONS, "comments").await?;
+        self.node.require_version(Version::MIGRATIONS, "comments").await?;
         self.edit_schema(info, &|edits, rights| {
             let (snapshot, text) =
                 (edits.snapshot, comment.text.clone().filter(|it| !it.is_empty()));

@@ -6,13 +6,14 @@ use crdb_kv::{ReadOptions, Txn};
 use crdb_proto::kv::LockStrength;
 use crdb_value::Result;
 
+use super::TxnChanger;
 use super::change::Change;
 use super::locks::borrowed;
 use super::wait::CatalogWait;
 use crate::catalog::{Descriptor, LockMode, Snapshot};
 use crate::exec::StatementTxn;
 use crate::kv::{Batch, Reply, retry_error, txn_error};
-use crate::schema_txn::{SchemaTxn, Staged};
+use crate::schema_txn::Staged;
 
 /// Locks a key at the present time, and returns its bytes.
 pub(super) async fn lock_key(kv: &mut Txn, key: Key) -> Result<Option<Bytes>> {
@@ -26,26 +27,26 @@ pub(super) async fn lock_key(kv: &mut Txn, key: Key) -> Result<Option<Bytes>> {
     Reply { responses: responses.map_err(txn_error)? }.value(0)
 }
 
-impl SchemaTxn {
+impl TxnChanger<'_> {
     /// Writes the draft into the KV transaction, which must commit or roll back right afterwards:
     /// until then no other change of the catalog can be published.
     pub(crate) async fn write_draft(&self, written_tables: Vec<u64>) -> Result<()> {
         // A statement that waits for the new rows would otherwise go on with the old labels.
         if self.renames_label() {
-            let catalog = self.pin().await?.data();
+            let catalog = self.txn.pin().await?.data();
             for table in written_tables.iter().filter(|id| catalog.table_by_id(**id).is_some()) {
                 Box::pin(self.lock_table(*table, LockMode::All)).await?;
             }
         }
-        let mut loan = self.loan.lock().await;
-        let (loan, node) = (borrowed(&mut loan)?, &*self.node);
-        if self.state.lock().staged().draft.is_empty() {
+        let mut loan = self.txn.loan.lock().await;
+        let (loan, node) = (borrowed(&mut loan)?, &*self.txn.node);
+        if self.txn.state.lock().staged().draft.is_empty() {
             return Ok(());
         }
         // This also flushes the rows, so none is waited for while the version record is locked.
         let announcement = self.announce_commit(&mut loan.kv, written_tables).await?;
         CatalogWait::new(announcement.version).run(node).await?;
-        self.state.lock().is_committing = true;
+        self.txn.state.lock().is_committing = true;
         let locked = lock_key(&mut loan.kv, layout::catalog_version_key()).await?;
         let base = node.catalog().pin().await?;
         // The commit would notice the lost lock too, because it validates the read.
@@ -67,7 +68,7 @@ impl SchemaTxn {
 
     /// Whether the draft renames a published label of an enum.
     fn renames_label(&self) -> bool {
-        let state = self.state.lock();
+        let state = self.txn.state.lock();
         state.staged().draft.written().any(|descriptor| {
             let Descriptor::Enum(new) = descriptor else { return false };
             let old = state.published.as_ref().and_then(|it| it.enum_by_id(new.id));
@@ -77,7 +78,7 @@ impl SchemaTxn {
 
     /// Returns the writes of the catalog version that follows `base`.
     fn next_version(&self, base: &Snapshot) -> Result<Vec<(Key, Option<Bytes>)>> {
-        let (state, now) = (self.state.lock(), self.node.clock.wall_nanos());
+        let (state, now) = (self.txn.state.lock(), self.txn.node.clock.wall_nanos());
         let mut staged = Staged::clone(state.staged());
         staged.rebase(base)?;
         let draft = staged.draft;
@@ -92,8 +93,8 @@ impl SchemaTxn {
         for table in draft.removed().filter_map(|id| base.table_by_id(id)) {
             change.drop_table_zones(base, table, true);
         }
-        self.node.schedule_deletion(base, &mut change, now);
-        let mark = self.node.env.random_u64();
+        self.schema.schedule_deletion(base, &mut change, now);
+        let mark = self.txn.node.env.random_u64();
         let record = base.record.successor(mark, change.next_id, change.changed_keys());
         change.writes.push((layout::catalog_version_key(), Some(record.encode())));
         change.writes.extend(change.jobs.into_iter().map(|job| (job.key, Some(job.value))));
@@ -103,7 +104,7 @@ impl SchemaTxn {
     /// Does the work after a successful commit that began at `started`. Nothing depends on it, so
     /// it cannot fail.
     pub(crate) async fn after_commit(&self, started: u64) {
-        let (staged, node) = (std::mem::take(self.state.lock().edit()), &self.node);
+        let (staged, node) = (std::mem::take(self.txn.state.lock().edit()), &self.txn.node);
         staged.events.iter().for_each(|event| event.log_change(node));
         staged.ddl_events.iter().for_each(|event| event.log(node));
         drop(node.catalog().adopt_latest().await);
@@ -114,7 +115,7 @@ impl SchemaTxn {
             drop(CatalogWait::new(node.catalog().version()).blockers(node).await);
         }
         if !staged.dropped.is_empty() {
-            node.delete_dropped_rows(started).await;
+            self.schema.delete_dropped_rows(started).await;
         }
     }
 }

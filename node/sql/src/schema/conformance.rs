@@ -28,10 +28,10 @@ use crdb_zoneconfig::{NodeReplicas, Observation, ObservedRange, Zone};
 use futures::future::join_all;
 use prost::Message;
 
+use super::SchemaChanger;
 use crate::activity::SqlPeers;
 use crate::catalog::ZoneName;
 use crate::kv::{Batch, retry_error, sql};
-use crate::node::SqlNode;
 
 /// The result of a conformance check.
 #[derive(Clone, Debug)]
@@ -45,14 +45,14 @@ pub struct ConformanceReport {
 /// The stored bytes and the updated ledger of each zone, by zone id.
 type Ledgers = BTreeMap<u64, (Option<Bytes>, Ledger)>;
 
-impl SqlNode {
+impl SchemaChanger {
     /// Checks all zones, and reports on those that govern `names`, or on all if there are none.
     ///
     /// # Errors
     /// There is no such object, or the history cannot be read or written.
     pub async fn conformance(&self, names: &[ZoneName]) -> Result<ConformanceReport> {
-        self.require_version(Version::PLACEMENT, "conformance reports").await?;
-        for _ in 0..self.limits.residency_tries {
+        self.node.require_version(Version::PLACEMENT, "conformance reports").await?;
+        for _ in 0..self.node.limits.residency_tries {
             if let Some(report) = self.check_zones(names).await? {
                 return Ok(report);
             }
@@ -67,7 +67,7 @@ impl SqlNode {
     pub async fn recorded_residency(&self) -> Result<ConformanceReport> {
         let mut batch = Batch::new();
         batch.get(layout::residency_check_key());
-        let checked_at = sql(self.kv.send(batch, None, None).await)?.value(0)?;
+        let checked_at = sql(self.node.kv.send(batch, None, None).await)?.value(0)?;
         let checked_at = checked_at.map(decode).transpose()?.unwrap_or(0);
         let ledgers = self.ledgers().await?.into_values().map(|(_, ledger)| ledger);
         let zones = ledgers.filter(|ledger| ledger.removed_in == 0).map(|ledger| {
@@ -83,7 +83,7 @@ impl SqlNode {
     /// # Errors
     /// The history cannot be read or written.
     pub async fn record_residency(&self) -> Result<()> {
-        let zones = self.catalog().pin().await?.data().zones_in_force();
+        let zones = self.node.catalog().pin().await?.data().zones_in_force();
         let due = zones.iter().any(|(_, zone)| zone.config.excludes_stores())
             || !self.records::<ChangeRecord>(layout::zone_change_span()).await?.is_empty()
             || self.ledgers().await?.values().any(|(_, ledger)| ledger.excludes_stores());
@@ -94,12 +94,12 @@ impl SqlNode {
     async fn check_zones(&self, names: &[ZoneName]) -> Result<Option<ConformanceReport>> {
         let mut batch = Batch::new();
         batch.get(layout::residency_check_key());
-        let previous = sql(self.kv.send(batch, None, None).await)?.value(0)?;
+        let previous = sql(self.node.kv.send(batch, None, None).await)?.value(0)?;
         let mut ledgers = self.ledgers().await?;
-        let began = self.clock.wall_nanos();
+        let began = self.node.clock.wall_nanos();
         let seen = self.observe().await?;
-        self.catalog().adopt_latest().await?;
-        let catalog = self.catalog().pin().await?.data();
+        self.node.catalog().adopt_latest().await?;
+        let catalog = self.node.catalog().pin().await?.data();
         // Changes newer than this catalog are left to the next check, which sees their effect.
         let mut known = layout::zone_change_span();
         known.end = layout::zone_change_key(catalog.version() + 1, 0);
@@ -109,11 +109,11 @@ impl SqlNode {
             version: catalog.version(),
             changes: &changes,
             previous: previous.map(decode).transpose()?,
-            now: self.clock.wall_nanos(),
-            max_offset: crdb_keys::nanos(self.clock.max_offset()),
-            events_max: self.limits.residency_events,
-            marks_max: self.limits.residency_marks,
-            range_ids_max: self.limits.ranges_listed,
+            now: self.node.clock.wall_nanos(),
+            max_offset: crdb_keys::nanos(self.node.clock.max_offset()),
+            events_max: self.node.limits.residency_events,
+            marks_max: self.node.limits.residency_marks,
+            range_ids_max: self.node.limits.ranges_listed,
         };
         let zones: BTreeMap<_, _> =
             catalog.zones_in_force().into_iter().map(|it| (it.1.id, it)).collect();
@@ -149,8 +149,8 @@ impl SqlNode {
     /// both places.
     async fn observe(&self) -> Result<Observation> {
         let starting = || SqlError::new(SqlState::OBJECT_NOT_IN_STATE, "this node is starting");
-        let peers = self.peers().ok_or_else(starting)?;
-        let ranges = self.ranges().await?.into_iter();
+        let peers = self.node.peers().ok_or_else(starting)?;
+        let ranges = self.node.ranges().await?.into_iter();
         let ranges = ranges
             .map(|it| ObservedRange { descriptor: it.descriptor, status: it.status })
             .collect();
@@ -168,8 +168,10 @@ impl SqlNode {
         let (mut left, mut records) = (vec![span], Vec::new());
         while let Some(rest) = left.pop() {
             let mut batch = Batch::new();
-            batch.scan(&rest, self.limits.residency_batch as u64, 0, false);
-            for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.into_rows(&mut left) {
+            batch.scan(&rest, self.node.limits.residency_batch as u64, 0, false);
+            for row in
+                sql(self.node.kv.send(batch, None, None).await)?.page(0)?.into_rows(&mut left)
+            {
                 records.push((row.value.clone(), decode(row.value)?));
             }
         }
@@ -181,7 +183,7 @@ impl SqlNode {
         let encoded =
             ledgers.values().map(|(old, it)| (it.zone, old, Bytes::from(it.encode_to_vec())));
         let changed: Vec<_> = encoded.filter(|(_, old, new)| old.as_ref() != Some(new)).collect();
-        for chunk in changed.chunks(self.limits.residency_batch) {
+        for chunk in changed.chunks(self.node.limits.residency_batch) {
             let mut batch = Batch::new();
             for (id, old, new) in chunk {
                 batch.conditional_put(
@@ -190,7 +192,7 @@ impl SqlNode {
                     (*old).clone(),
                 );
             }
-            match self.kv.send(batch, None, None).await {
+            match self.node.kv.send(batch, None, None).await {
                 Err(SendError::ConditionFailed { .. } | SendError::Ambiguous { .. }) => {
                     return Ok(false);
                 }
@@ -214,18 +216,18 @@ impl SqlNode {
         let mut removed: Vec<_> =
             removed.map(|(_, it)| (Reverse(it.removed_in), it.zone)).collect();
         removed.sort_unstable();
-        for (_, id) in removed.into_iter().skip(self.limits.residency_removed) {
+        for (_, id) in removed.into_iter().skip(self.node.limits.residency_removed) {
             ledgers.remove(&id);
             keys.push(layout::residency_ledger_key(id));
         }
-        for chunk in keys.chunks(self.limits.residency_batch) {
+        for chunk in keys.chunks(self.node.limits.residency_batch) {
             let mut batch = Batch::new();
             chunk.iter().for_each(|key| batch.delete(key.clone()));
-            sql(self.kv.send(batch, None, None).await)?;
+            sql(self.node.kv.send(batch, None, None).await)?;
         }
         let mut batch = Batch::new();
         batch.put(layout::residency_check_key(), began.encode_to_vec());
-        sql(self.kv.send(batch, None, None).await).map(drop)
+        sql(self.node.kv.send(batch, None, None).await).map(drop)
     }
 }
 

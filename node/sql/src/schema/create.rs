@@ -11,6 +11,7 @@ use crdb_proto::kv::TxnMeta;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
+use super::SchemaChanger;
 use super::change::{Change, Decision, mark_table};
 use super::deadlock::DeadlockCheck;
 use super::publish::Applied;
@@ -26,7 +27,6 @@ use crate::catalog::{
 };
 use crate::context::SessionInfo;
 use crate::kv::txn_error;
-use crate::node::SqlNode;
 
 impl TableDesc {
     /// Lists the other tables that this one references.
@@ -74,11 +74,11 @@ impl Change {
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Returns the owner to store for a new object of `role`. The only roles before
     /// `Version::ACCESS_CONTROL` are the built-in ones, and no owner is stored for root.
     fn stored_owner(&self, role: RoleId) -> RoleId {
-        let is_storable = self.settings.get(CLUSTER_VERSION) >= Version::ACCESS_CONTROL;
+        let is_storable = self.node.settings.get(CLUSTER_VERSION) >= Version::ACCESS_CONTROL;
         if role == ADMIN_ROLE && !is_storable { ROOT_ROLE } else { role }
     }
 
@@ -136,7 +136,7 @@ impl SqlNode {
                 Ok(Decision::Publish(change, true))
             })
             .await?;
-        CatalogWait::new(version).run(self).await?;
+        CatalogWait::new(version).run(&self.node).await?;
         Ok(created)
     }
 
@@ -147,7 +147,7 @@ impl SqlNode {
         name: &str,
         edit: impl Fn(&mut BTreeMap<String, String>),
     ) -> Result<()> {
-        self.require_version(Version::INDEXES, "defaults of a database").await?;
+        self.node.require_version(Version::INDEXES, "defaults of a database").await?;
         let ((), applied) = self
             .apply_change(info, |snapshot, now| {
                 let database = resolve_database(snapshot, name)?;
@@ -163,7 +163,7 @@ impl SqlNode {
                 Ok(Decision::Publish(change, ()))
             })
             .await?;
-        applied.wait_for_nodes(self).await
+        applied.wait_for_nodes(&self.node).await
     }
 
     /// Runs CREATE TABLE, and returns the notices. `analyze` builds the table for a catalog
@@ -176,14 +176,18 @@ impl SqlNode {
     ) -> Result<Vec<String>> {
         let draft = analyze(&*info.pin_catalog().await?)?;
         if draft.desc.needs_indexes_version() || !draft.sequences.is_empty() {
-            self.require_version(Version::INDEXES, "indexes, constraints and sequences").await?;
+            self.node
+                .require_version(Version::INDEXES, "indexes, constraints and sequences")
+                .await?;
         }
         if draft.desc.columns.iter().any(|column| column.collation.is_some()) {
-            self.require_version(Version::MIGRATIONS, "collations of columns").await?;
+            self.node.require_version(Version::MIGRATIONS, "collations of columns").await?;
         }
         if draft.desc.columns.iter().any(|it| it.spec.ty == SqlType::Array(&SqlType::Regprocedure))
         {
-            self.require_version(Version::MIGRATIONS, "columns of type regprocedure[]").await?;
+            self.node
+                .require_version(Version::MIGRATIONS, "columns of type regprocedure[]")
+                .await?;
         }
         let TableDesc { schema, name, primary, .. } = &draft.desc;
         let partitioned = !primary.partitioning.partitions.is_empty();
@@ -236,7 +240,7 @@ impl SqlNode {
         if partitioned {
             self.announce_zones(version).await;
         }
-        CatalogWait::new(version).run(self).await?;
+        CatalogWait::new(version).run(&self.node).await?;
         if let Some(table) = creating {
             self.try_finish_creation(table).await?;
         }
@@ -246,13 +250,15 @@ impl SqlNode {
     /// Makes a table in the state `Creating` public if nothing prevents that, and otherwise
     /// describes the transactions that do.
     pub(super) async fn try_finish_creation(&self, id: u64) -> Result<Vec<String>> {
-        let catalog = self.catalog().pin().await?.data();
+        let catalog = self.node.catalog().pin().await?.data();
         let Some(table) = catalog.table_by_id(id).filter(|it| it.state == DescState::Creating)
         else {
             return Ok(Vec::new());
         };
-        let blockers =
-            CatalogWait::new(table.modified).writers_of(table.parents()).blockers(self).await?;
+        let blockers = CatalogWait::new(table.modified)
+            .writers_of(table.parents())
+            .blockers(&self.node)
+            .await?;
         if blockers.is_empty() {
             self.change_catalog(|snapshot, _| {
                 let Some(table) =
@@ -273,7 +279,7 @@ impl SqlNode {
     /// Fences the parents of a table that is still `Creating` after [`Self::wait_for_creation`],
     /// because `kv` itself has written one of them.
     pub(crate) async fn fence_parents(&self, id: u64, kv: &mut Txn) -> Result<()> {
-        let catalog = self.catalog().pin().await?.data();
+        let catalog = self.node.catalog().pin().await?.data();
         let Some(table) = catalog.table_by_id(id).filter(|it| it.state == DescState::Creating)
         else {
             return Ok(());
@@ -282,7 +288,7 @@ impl SqlNode {
             kv.flush().await.map_err(txn_error)?;
         }
         let wait = CatalogWait::new(table.modified).writers_of(table.parents());
-        wait.fence_others(self, kv).await
+        wait.fence_others(&self.node, kv).await
     }
 
     /// Waits until `session` may write a table in the state `Creating`. Its own transaction does
@@ -293,7 +299,7 @@ impl SqlNode {
         session: u128,
         txn: Option<TxnMeta>,
     ) -> Result<()> {
-        let (started, own) = (self.clock.wall_nanos(), format_id(session));
+        let (started, own) = (self.node.clock.wall_nanos(), format_id(session));
         let mut check = DeadlockCheck::ignoring_own_use();
         loop {
             let mut blockers = self.try_finish_creation(table).await?;
@@ -301,15 +307,15 @@ impl SqlNode {
             if blockers.is_empty() {
                 return Ok(());
             }
-            if self.catalog().elapsed_since(started) > self.limits.schema_change_wait {
+            if self.node.catalog().elapsed_since(started) > self.node.limits.schema_change_wait {
                 return Err(waiting_error(&blockers).with_detail(
                     "They wrote a referenced table before the new table was created.",
                 ));
             }
             if let Some(txn) = &txn {
-                check.check_changes(self, session, txn, vec![table]).await?;
+                check.check_changes(&self.node, session, txn, vec![table]).await?;
             }
-            self.catalog().pause(started).await;
+            self.node.catalog().pause(started).await;
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crdb_keys::layout;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::change::{Change, Decision, mark_table};
 use super::publish::Applied;
 use super::table_edits::TableEdits;
@@ -15,9 +16,8 @@ use crate::catalog::{
     TableName, undefined_table,
 };
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
-impl SqlNode {
+impl SchemaChanger {
     /// Runs DROP TABLE for several tables at once, and returns the notices.
     pub(crate) async fn drop_tables(
         &self,
@@ -112,7 +112,7 @@ impl SqlNode {
         };
         let publishing = |_: &_, _| info.effects.mark_published();
         let ((found, _), _) =
-            self.change_unlocked(self.limits.schema_change_wait, decide, publishing).await?;
+            self.change_unlocked(self.node.limits.schema_change_wait, decide, publishing).await?;
         let Some((id, tables)) = found else { return Ok(false) };
         self.finish_tables(&tables).await?;
         self.finish_database(id).await?;
@@ -122,8 +122,8 @@ impl SqlNode {
     /// Returns the wait between the two steps of DROP and TRUNCATE, with the version of the first,
     /// unless the tables are finished.
     pub(super) async fn wait_for_users(&self, ids: &[u64]) -> Result<Option<(CatalogWait, u64)>> {
-        self.catalog().adopt_latest().await?;
-        let catalog = self.catalog().pin().await?.data();
+        self.node.catalog().adopt_latest().await?;
+        let catalog = self.node.catalog().pin().await?.data();
         let tables = || ids.iter().filter_map(|id| catalog.table_by_id(*id));
         let unfinished =
             tables().filter(|t| matches!(t.state, DescState::Offline | DescState::Dropping));
@@ -136,7 +136,7 @@ impl SqlNode {
     /// Runs the second step of DROP and TRUNCATE. Any node may run it, also concurrently.
     pub(crate) async fn finish_tables(&self, ids: &[u64]) -> Result<()> {
         let Some((wait, started)) = self.wait_for_users(ids).await? else { return Ok(()) };
-        wait.run(self).await?;
+        wait.run(&self.node).await?;
         let retains = self.may_retain().await?;
         self.change_catalog(|snapshot, now| {
             let (mut change, blocked) = (Change::new(snapshot), blocked_truncations(snapshot));
@@ -178,11 +178,11 @@ impl SqlNode {
     /// Runs the second step of DROP DATABASE, after its tables are gone.
     pub(crate) async fn finish_database(&self, id: u64) -> Result<()> {
         let started = {
-            let snapshot = self.catalog().pin().await?;
+            let snapshot = self.node.catalog().pin().await?;
             snapshot.unfinished_databases().find(|d| d.id == id).map(|d| d.modified)
         };
         let Some(started) = started else { return Ok(()) };
-        CatalogWait::new(started).run(self).await?;
+        CatalogWait::new(started).run(&self.node).await?;
         self.change_catalog(|snapshot, _| {
             let Some(database) = snapshot.unfinished_databases().find(|d| d.id == id) else {
                 return Ok(Decision::Done(()));

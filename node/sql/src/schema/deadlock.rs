@@ -28,7 +28,7 @@ use super::wait::CatalogWait;
 use crate::activity::{AwaitedChanges, format_id};
 use crate::catalog::{CatalogData, DescState, LockMode, SchemaLock, TableDesc};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// The periodic search for a deadlock during one wait.
 #[derive(Default)]
@@ -54,13 +54,13 @@ impl DeadlockCheck {
         Self { ignores_own_use: true, ..Self::default() }
     }
 
-    fn is_due(&mut self, node: &SqlNode) -> bool {
+    fn is_due(&mut self, node: &NodeRuntime) -> bool {
         let last = *self.last_nanos.get_or_insert_with(|| node.clock.wall_nanos());
         node.catalog().elapsed_since(last) >= node.limits.table_deadlock_interval
     }
 
     /// Records the result of a search, and returns whether the deadlock is certain.
-    fn confirms(&mut self, node: &SqlNode, has_cycle: bool) -> bool {
+    fn confirms(&mut self, node: &NodeRuntime, has_cycle: bool) -> bool {
         self.last_nanos = Some(node.clock.wall_nanos());
         std::mem::replace(&mut self.is_suspected, has_cycle) && has_cycle
     }
@@ -68,7 +68,7 @@ impl DeadlockCheck {
     /// Fails with 40P01 if the holder of `lock` is deadlocked. Call it in each round of the wait.
     pub(super) async fn check_lock(
         &mut self,
-        node: &SqlNode,
+        node: &NodeRuntime,
         lock: &SchemaLock,
         blockers: &[String],
     ) -> Result<()> {
@@ -84,7 +84,7 @@ impl DeadlockCheck {
     /// Like [`Self::check_lock`], for a transaction that waits for the online changes of `tables`.
     pub(crate) async fn check_changes(
         &mut self,
-        node: &SqlNode,
+        node: &NodeRuntime,
         session: u128,
         txn: &TxnMeta,
         tables: Vec<u64>,
@@ -106,7 +106,7 @@ impl DeadlockCheck {
     }
 }
 
-async fn has_lock_cycle(node: &SqlNode, own: &SchemaLock) -> Result<bool> {
+async fn has_lock_cycle(node: &NodeRuntime, own: &SchemaLock) -> Result<bool> {
     let search = Search::new(node).await?;
     // Without its record, nobody could find a cycle through this wait.
     if search.catalog.locks().all(|it| it.id != own.id) {
@@ -117,7 +117,7 @@ async fn has_lock_cycle(node: &SqlNode, own: &SchemaLock) -> Result<bool> {
 }
 
 async fn has_change_cycle(
-    node: &SqlNode,
+    node: &NodeRuntime,
     own: &str,
     txn: &TxnMeta,
     ignores_own_use: bool,
@@ -148,7 +148,7 @@ struct Wait<'a> {
 
 /// The state of the cluster that one search looks at.
 struct Search<'a> {
-    node: &'a SqlNode,
+    node: &'a NodeRuntime,
     catalog: Arc<CatalogData>,
     /// The sessions of all nodes that respond, by id.
     sessions: BTreeMap<String, SqlSession>,
@@ -157,7 +157,7 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    async fn new(node: &'a SqlNode) -> Result<Self> {
+    async fn new(node: &'a NodeRuntime) -> Result<Self> {
         node.catalog().adopt_latest().await?;
         let (catalog, mut listed) = (node.catalog().pin().await?.data(), node.sessions());
         if let Some(peers) = node.peers() {

@@ -2,17 +2,17 @@
 
 use crdb_value::Result;
 
+use super::SchemaChanger;
 use super::publish::Applied;
 use super::table_edits::TableEdits;
 use crate::catalog::Rights;
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
 /// A schema change as a function of the catalog, and of the user's rights in it. It may be called
 /// for several versions, so it must resolve its names each time and have no other effect.
 pub(super) type SchemaEdit<'a> = &'a (dyn Fn(&mut TableEdits<'_>, &Rights) -> Result<()> + Sync);
 
-impl SqlNode {
+impl SchemaChanger {
     /// Applies an edit, and removes the tables that it marks as dropping. Outside a
     /// transaction, waits until all nodes know it. Returns the notices.
     pub(super) async fn edit_schema(
@@ -31,6 +31,6 @@ impl SqlNode {
         if !dropped.is_empty() && applied != Applied::Staged {
             self.finish_tables(&dropped).await?;
         }
-        applied.wait_for_nodes(self).await.map(|()| notices)
+        applied.wait_for_nodes(&self.node).await.map(|()| notices)
     }
 }

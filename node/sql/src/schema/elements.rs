@@ -21,13 +21,13 @@ use std::sync::Arc;
 
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::auto_zones::Placement;
 use super::change::{Change, Decision, mark_table};
 use super::wait::{CatalogWait, waiting_error};
 use crate::catalog::elements::{Elements, ForeignKey, IndexState, SecondaryIndex, Validity};
 use crate::catalog::{CatalogData, DescState, Retained, Snapshot, TableDesc};
 use crate::jobs::{ClaimedJob, JobStatus};
-use crate::node::SqlNode;
 
 /// The work that a job has done in the current state of its table, which decides what may advance.
 #[derive(Clone, Copy)]
@@ -132,14 +132,11 @@ impl CatalogWait {
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Does the work of a schema change's current state, and publishes the next state.
-    pub(super) async fn step_schema_change(
-        self: &Arc<Self>,
-        job: &mut ClaimedJob<'_>,
-    ) -> Result<()> {
-        self.catalog().adopt_latest().await?;
-        let catalog = self.catalog().pin().await?.data();
+    pub(super) async fn step_schema_change(&self, job: &mut ClaimedJob<'_>) -> Result<()> {
+        self.node.catalog().adopt_latest().await?;
+        let catalog = self.node.catalog().pin().await?.data();
         let is_own = |it: &&Arc<TableDesc>| {
             it.state != DescState::Dropping && it.elements.job == Some(job.record.id)
         };
@@ -200,7 +197,7 @@ impl SqlNode {
     }
 
     async fn do_step_work(
-        self: &Arc<Self>,
+        &self,
         job: &mut ClaimedJob<'_>,
         catalog: &CatalogData,
         table: &Arc<TableDesc>,
@@ -222,14 +219,14 @@ impl SqlNode {
         job: &mut ClaimedJob<'_>,
         mut wait: CatalogWait,
     ) -> Result<()> {
-        let started = self.clock.wall_nanos();
+        let started = self.node.clock.wall_nanos();
         loop {
-            let blockers = wait.blockers(self).await?;
+            let blockers = wait.blockers(&self.node).await?;
             if blockers.is_empty() {
                 return Ok(());
             }
             job.has_timed_out |= !job.lock_timeout.is_zero()
-                && self.catalog().elapsed_since(started) > job.lock_timeout;
+                && self.node.catalog().elapsed_since(started) > job.lock_timeout;
             if job.has_timed_out {
                 return Err(
                     waiting_error(&blockers).with_detail("The wait has exceeded lock_timeout.")
@@ -237,7 +234,7 @@ impl SqlNode {
             }
             job.record.running_status = format!("waiting for {}", blockers.join(", "));
             job.checkpoint().await?;
-            self.pause_job(started).await;
+            self.node.jobs.pause_job(started).await;
         }
     }
 }

@@ -9,6 +9,7 @@ use crdb_sqlfront::ast::{self, LabelPlace, TypeAction, TypeStatement};
 use crdb_value::enums::{FIRST_ENUM_OID, key_between};
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::change::Change;
 use super::table_edits::TableEdits;
 use super::views::unless_missing;
@@ -17,7 +18,6 @@ use crate::catalog::acl::{CREATE, ObjectKind};
 use crate::catalog::enums::EnumValue;
 use crate::catalog::{Access, CatalogData, EnumDesc, Rights, duplicate_type};
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
 /// The maximum size of a label, which is that of a name.
 const LABEL_BYTES: usize = 63;
@@ -68,7 +68,7 @@ fn is_taken(catalog: &CatalogData, schema: u64, name: &str) -> bool {
     catalog.resolve_enum(schema, name).is_some() || table.is_some()
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Runs a statement about types, and returns the notices.
     pub(crate) async fn change_types(
         &self,
@@ -76,7 +76,7 @@ impl SqlNode {
         statement: &TypeStatement,
     ) -> Result<Vec<String>> {
         if matches!(statement, TypeStatement::Create { .. }) {
-            self.require_version(Version::MIGRATIONS, "enums").await?;
+            self.node.require_version(Version::MIGRATIONS, "enums").await?;
         }
         self.edit_schema(info, &|edits, rights| match statement {
             TypeStatement::Create { name, if_not_exists, labels } => {

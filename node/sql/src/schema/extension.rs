@@ -5,12 +5,12 @@ use crdb_sqlfront::ast;
 use crdb_value::system_names::{PG_CATALOG, PG_CATALOG_OID};
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use crate::analyze::{new_name, resolve_database};
 use crate::catalog::acl::{CONNECT, CREATE};
 use crate::catalog::extension::{AVAILABLE, AvailableExtension};
 use crate::catalog::{Access, CatalogData};
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
 fn available(create: &ast::CreateExtension) -> Result<&'static AvailableExtension> {
     let name = create.name.as_str();
@@ -51,7 +51,7 @@ fn target_schema(
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Runs CREATE EXTENSION, and returns the notices.
     pub(crate) async fn create_extension(
         &self,
@@ -59,7 +59,7 @@ impl SqlNode {
         create: &ast::CreateExtension,
     ) -> Result<Vec<String>> {
         let extension = available(create)?;
-        if !self.has_version(Version::MIGRATIONS).await? {
+        if !self.node.has_version(Version::MIGRATIONS).await? {
             let version = Version::MIGRATIONS;
             return Ok(vec![format!(
                 "CREATE EXTENSION has no effect before cluster version {version}"
@@ -91,7 +91,7 @@ impl SqlNode {
         info: &SessionInfo,
         drop: &ast::DropExtension,
     ) -> Result<Vec<String>> {
-        self.require_version(Version::MIGRATIONS, "extensions").await?;
+        self.node.require_version(Version::MIGRATIONS, "extensions").await?;
         self.edit_schema(info, &|edits, rights| {
             let database = resolve_database(edits.snapshot, &info.env.database)?;
             let (database, mut dropped) = (database.check(rights, Access::Owner)?, Vec::new());

@@ -1,31 +1,39 @@
 //! Catalog maintenance: finishing abandoned schema changes and deleting the rows of dropped
 //! indexes.
 
-use std::sync::Arc;
-
 use crdb_keys::{Key, Span, layout};
 use crdb_kv::SendError;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::Result;
+use futures::future::BoxFuture;
 
+use super::SchemaChanger;
 use super::wait::CatalogWait;
 use crate::catalog::DroppedSpan;
-use crate::jobs::{ClaimedJob, JobKind};
+use crate::jobs::{ClaimedJob, JobKind, JobRunner};
 use crate::kv::{Batch, ResumeSpan, sql, to_sql_error};
-use crate::node::SqlNode;
 use crate::ranges::status;
 
-impl SqlNode {
+/// The runner of the jobs that delete dropped rows.
+pub(crate) struct DeletionRunner<'a>(pub(crate) &'a SchemaChanger);
+
+impl JobRunner for DeletionRunner<'_> {
+    fn step<'a>(&'a self, job: &'a mut ClaimedJob<'_>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.0.run_deletion(job))
+    }
+}
+
+impl SchemaChanger {
     /// Finishes schema changes whose gateway seems to have died, deletes the rows of dropped
     /// indexes, drops abandoned temporary tables, and releases retained keys that were garbage
     /// collected. The server calls this every few seconds on every node.
-    pub async fn maintain_catalog(self: &Arc<Self>) -> Result<()> {
-        let now = self.clock.wall_nanos();
-        let take_over = crdb_keys::nanos(self.limits.schema_change_takeover);
+    pub async fn maintain_catalog(&self) -> Result<()> {
+        let now = self.node.clock.wall_nanos();
+        let take_over = crdb_keys::nanos(self.node.limits.schema_change_takeover);
         let stale = |since: u64| since.saturating_add(take_over) < now;
         self.remove_abandoned_locks(stale).await?;
         let (tables, databases, rewriting) = {
-            let snapshot = self.catalog().pin().await?;
+            let snapshot = self.node.catalog().pin().await?;
             let rewriting: Vec<(u64, Option<u64>)> = snapshot
                 .unfinished_tables()
                 .filter(|t| t.rewriting.is_some() && stale(t.modified_nanos))
@@ -62,17 +70,19 @@ impl SqlNode {
 
     /// Starts to delete the rows that were dropped at or after `since`, and leaves the rest to the
     /// background if that takes long. It cannot fail, because the drop has already taken effect.
-    pub(crate) async fn delete_dropped_rows(self: &Arc<Self>, since: u64) {
-        if self.settings.get(CLUSTER_VERSION) < Version::INDEXES {
+    pub(crate) async fn delete_dropped_rows(&self, since: u64) {
+        if self.node.settings.get(CLUSTER_VERSION) < Version::INDEXES {
             return drop(self.delete_listed_rows(|dropped| dropped >= since).await);
         }
-        let jobs = self.active_jobs().await.unwrap_or_default();
+        let jobs = self.node.jobs.active_jobs().await.unwrap_or_default();
         for job in
             jobs.iter().filter(|it| it.kind() == JobKind::Deletion && it.created_nanos >= since)
         {
-            if let Ok(Some(mut job)) = self.claim_job(job.id, self.env.random_u64()).await {
+            if let Ok(Some(mut job)) =
+                self.node.jobs.claim_job(job.id, self.node.env.random_u64()).await
+            {
                 job.is_brief = true;
-                drop(self.run_job(job).await);
+                drop(self.node.jobs.run_job(job, &DeletionRunner(self)).await);
             }
         }
     }
@@ -80,7 +90,7 @@ impl SqlNode {
     /// Runs a job that deletes dropped keys.
     pub(crate) async fn run_deletion(&self, job: &mut ClaimedJob<'_>) -> Result<()> {
         // A statement that still draws from a dropped or restarted sequence needs its old counter.
-        let (catalog, mut used) = (self.catalog().pin().await?.data(), Vec::new());
+        let (catalog, mut used) = (self.node.catalog().pin().await?.data(), Vec::new());
         for keys in &job.record.dropped {
             if keys.index.is_none() || catalog.table_by_id(keys.table).is_none() {
                 used.push(keys.table);
@@ -112,7 +122,7 @@ impl SqlNode {
     pub(super) async fn delete_listed_rows(&self, chosen: impl Fn(u64) -> bool) -> Result<()> {
         let mut batch = Batch::new();
         batch.scan(&layout::dropped_span_span(), 0, 0, false);
-        for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()? {
+        for row in sql(self.node.kv.send(batch, None, None).await)?.page(0)?.all_rows()? {
             let entry = DroppedSpan::decode(&row.value)?;
             if !chosen(entry.dropped_nanos) {
                 continue;
@@ -124,18 +134,18 @@ impl SqlNode {
             // Delete the entry last, so that another node resumes the work if this one dies.
             let mut batch = Batch::new();
             batch.delete(layout::dropped_span_key(entry.id));
-            sql(self.kv.send(batch, None, None).await)?;
+            sql(self.node.kv.send(batch, None, None).await)?;
         }
         Ok(())
     }
 
     /// Deletes some leading keys of a span, within one range. Returns the key at which to continue.
     pub(super) async fn delete_some(&self, span: Span) -> Result<Key> {
-        let range = status(self, span.start.clone(), false).await.map_err(to_sql_error)?;
+        let range = status(&self.node, span.start.clone(), false).await.map_err(to_sql_error)?;
         let piece = Span::new(span.start, range.end().clone().min(span.end));
         let mut batch = Batch::new();
-        batch.delete_range(&piece, self.limits.delete_keys);
-        match self.kv.send(batch, None, None).await {
+        batch.delete_range(&piece, self.node.limits.delete_keys);
+        match self.node.kv.send(batch, None, None).await {
             Ok(mut reply) => match reply.take_delete_resume_span(0)? {
                 ResumeSpan::Nothing => Ok(piece.end),
                 ResumeSpan::More(rest) => Ok(rest.start),

@@ -19,13 +19,13 @@ use crdb_kv::{Txn, TxnOptions};
 use crdb_settings::Version;
 use crdb_value::{Result, SqlState};
 
+use super::SchemaChanger;
 use super::change::{Change, Decision, write_size};
 use super::commit::lock_key;
 use crate::catalog::{CatalogData, Draft, Snapshot};
 use crate::exec::StatementTxn;
 use crate::jobs::{ClaimedJob, JobRecord, JobWrite};
 use crate::kv::{retry_error, txn_error};
-use crate::node::SqlNode;
 
 /// A change with the catalog that it follows, and the record that its job gets.
 struct Decided {
@@ -34,7 +34,7 @@ struct Decided {
     record: JobRecord,
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Publishes the change of `decide` together with its record, which replaces that of `job` or
     /// creates a job. The change must not drop rows. Before `Version::V0_2` it must fit one batch.
     pub(crate) async fn change_catalog_in_parts(
@@ -42,11 +42,11 @@ impl SqlNode {
         job: Option<&mut ClaimedJob<'_>>,
         decide: impl Fn(&Snapshot, u64) -> Result<(Change, JobRecord)>,
     ) -> Result<()> {
-        let may_divide = self.has_version(Version::V0_2).await?;
+        let may_divide = self.node.has_version(Version::V0_2).await?;
         let in_one_batch = self.change_catalog(|snapshot, now| {
             let (mut change, record) = decide(snapshot, now)?;
             let records: usize = change.jobs.iter().map(|it| it.key.len() + it.value.len()).sum();
-            if may_divide && change.size() + records > self.limits.catalog_part_bytes {
+            if may_divide && change.size() + records > self.node.limits.catalog_part_bytes {
                 return Ok(Decision::Done(Some(Decided { base: snapshot.data(), change, record })));
             }
             change.jobs.push(self.job_write(job.as_deref(), record, snapshot));
@@ -59,7 +59,7 @@ impl SqlNode {
             }
             outcome => return outcome.map(drop),
         };
-        let mut kv = self.txns.begin(TxnOptions::default());
+        let mut kv = self.node.txns.begin(TxnOptions::default());
         let outcome = Box::pin(self.commit_in_parts(&mut kv, job, decided, &decide)).await;
         if outcome.is_err() {
             kv.rollback().await;
@@ -74,7 +74,7 @@ impl SqlNode {
         mut record: JobRecord,
         base: &CatalogData,
     ) -> JobWrite {
-        record.modified_nanos = self.clock.wall_nanos();
+        record.modified_nanos = self.node.clock.wall_nanos();
         record.catalog_version = base.version() + 1;
         job.map_or_else(|| JobWrite::create(&record), |job| job.write(&record))
     }
@@ -97,7 +97,7 @@ impl SqlNode {
             self.buffer_job_write(kv, write.clone()).await?;
             kv.flush().await.map_err(txn_error)?;
         }
-        let mark = self.env.random_u64();
+        let mark = self.node.env.random_u64();
         let version = base.record.successor(mark, change.next_id, change.changed_keys());
         self.buffer_write(kv, (layout::catalog_version_key(), Some(version.encode()))).await?;
         // Readers of the catalog would have to wait for a commit with writes in flight.
@@ -114,12 +114,12 @@ impl SqlNode {
     ) -> Result<Decided> {
         let locked = lock_key(kv, layout::catalog_version_key()).await?;
         if locked.as_ref() != Some(&decided.base.record_bytes) {
-            self.catalog().adopt_latest().await?;
-            let snapshot = self.catalog().pin().await?;
+            self.node.catalog().adopt_latest().await?;
+            let snapshot = self.node.catalog().pin().await?;
             if locked.as_ref() != Some(&snapshot.record_bytes) {
                 return Err(retry_error("the catalog has changed during the commit"));
             }
-            let (change, record) = decide(&snapshot, self.clock.wall_nanos())?;
+            let (change, record) = decide(&snapshot, self.node.clock.wall_nanos())?;
             decided = Decided { base: snapshot.data(), change, record };
         }
         let Decided { base, change, .. } = &decided;
@@ -133,7 +133,7 @@ impl SqlNode {
         }
         let mut buffered = 0;
         for write in &change.writes {
-            if buffered + write_size(write) > self.limits.catalog_part_bytes {
+            if buffered + write_size(write) > self.node.limits.catalog_part_bytes {
                 kv.flush().await.map_err(txn_error)?;
                 buffered = 0;
             }
@@ -152,7 +152,7 @@ impl SqlNode {
     }
 
     async fn buffer_write(&self, kv: &mut Txn, (key, value): (Key, Option<Bytes>)) -> Result<()> {
-        let mut txn = StatementTxn::new(kv, false, self.limits.schema_change_wait);
+        let mut txn = StatementTxn::new(kv, false, self.node.limits.schema_change_wait);
         match value {
             Some(value) => txn.put(key, value).await,
             None => txn.delete(key).await,

@@ -18,19 +18,20 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::change::{Change, Decision};
 use super::deadlock::DeadlockCheck;
 use super::wait::CatalogWait;
+use super::{SchemaChanger, TxnChanger};
 use crate::activity::format_id;
 use crate::advisory::write_intent;
 use crate::catalog::{CatalogData, DescState, LockMode, SchemaLock};
 use crate::kv::{Batch, txn_error};
-use crate::node::SqlNode;
-use crate::schema_txn::{Loan, LockWaitPolicy, SchemaTxn};
+use crate::runtime::NodeRuntime;
+use crate::schema_txn::{Loan, LockWaitPolicy};
 
 impl LockWaitPolicy {
     /// Returns the time for the next round of a wait that began at `started`, or fails if the
     /// statement may not wait any longer for `blockers`.
     pub(crate) fn next_round(
         &self,
-        node: &SqlNode,
+        node: &NodeRuntime,
         started: u64,
         blockers: &str,
     ) -> Result<Duration> {
@@ -64,7 +65,7 @@ async fn are_free(
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Waits up to `timeout` for the end of `locks`, and removes the records that their holder has
     /// left. Deadlocks are detected if the waiter passes its transaction as `own`. Afterwards the
     /// node's catalog is current.
@@ -78,13 +79,13 @@ impl SqlNode {
             are_free(kv, locks, timeout).await
         } else {
             let isolation = Isolation::ReadCommitted;
-            let mut probe = self.txns.begin(TxnOptions { isolation, ..TxnOptions::default() });
+            let mut probe = self.node.txns.begin(TxnOptions { isolation, ..TxnOptions::default() });
             let is_free = are_free(&mut probe, locks, timeout).await;
             probe.rollback().await;
             is_free.or_else(|it| matches!(it, TxnError::Retry { .. }).then_some(false).ok_or(it))
         };
         let is_free = is_free.map_err(txn_error)?;
-        self.catalog().adopt_latest().await?;
+        self.node.catalog().adopt_latest().await?;
         if is_free { Box::pin(self.remove_records(locks)).await } else { Ok(()) }
     }
 
@@ -98,7 +99,7 @@ impl SqlNode {
                 .cloned()
                 .collect()
         };
-        let abandoned = left(&*self.catalog().pin().await?);
+        let abandoned = left(&*self.node.catalog().pin().await?);
         if abandoned.is_empty() {
             return Ok(());
         }
@@ -125,7 +126,7 @@ impl SqlNode {
 
     /// Removes the old lock records whose transaction has ended, such as those of a dead node.
     pub(super) async fn remove_abandoned_locks(&self, is_old: impl Fn(u64) -> bool) -> Result<()> {
-        let catalog = self.catalog().pin().await?.data();
+        let catalog = self.node.catalog().pin().await?.data();
         for lock in catalog.locks().filter(|it| is_old(it.created_nanos)) {
             self.wait_for_release(None, std::slice::from_ref(lock), Duration::ZERO).await?;
         }
@@ -149,17 +150,17 @@ fn changing_tables(catalog: &CatalogData, id: u64) -> Vec<u64> {
     children.map(|(child, _)| child).chain(own).map(|it| it.id).collect()
 }
 
-impl SchemaTxn {
+impl TxnChanger<'_> {
     /// Writes the intent of a new lock, and returns its record without an id.
     async fn write_lock(&self, kv: &mut Txn, mode: LockMode, object: u64) -> Result<SchemaLock> {
         let lock = SchemaLock {
-            token: self.node.env.random_u64(),
+            token: self.txn.node.env.random_u64(),
             mode: mode.into(),
             object,
-            session: format_id(self.session),
+            session: format_id(self.txn.session),
             ..SchemaLock::default()
         };
-        self.state.lock().tokens.insert(lock.token);
+        self.txn.state.lock().tokens.insert(lock.token);
         write_intent(kv, &lock.key()).await.map_err(txn_error)?;
         Ok(SchemaLock { holder: kv.meta().clone(), ..lock })
     }
@@ -170,9 +171,9 @@ impl SchemaTxn {
         lock: &SchemaLock,
         ids: u64,
     ) -> Result<std::result::Result<Arc<SchemaLock>, Obstacle>> {
-        let publication = self.node.publish_change(|snapshot, now| {
+        let publication = self.schema.publish_change(|snapshot, now| {
             if lock.mode() <= LockMode::All {
-                let mut others = snapshot.locks().filter(|it| !self.holds(it));
+                let mut others = snapshot.locks().filter(|it| !self.txn.holds(it));
                 if let Some(other) = others.find(|it| it.is_on(lock.object)) {
                     return Ok(Decision::Done(Err(Obstacle::Lock(Arc::clone(other)))));
                 }
@@ -203,7 +204,7 @@ impl SchemaTxn {
         object: u64,
         ids: u64,
     ) -> Result<Arc<SchemaLock>> {
-        let node = &*self.node;
+        let node = &*self.txn.node;
         let (pending, started) =
             (self.write_lock(kv, mode, object).await?, node.clock.wall_nanos());
         let mut check = DeadlockCheck::default();
@@ -214,15 +215,15 @@ impl SchemaTxn {
                     let blocker = format!("session {}", other.session);
                     let round = wait.next_round(node, started, &blocker);
                     let (timeout, id) = (round.clone().unwrap_or_default(), other.id);
-                    node.wait_for_release(Some(kv), &[other], timeout).await?;
+                    self.schema.wait_for_release(Some(kv), &[other], timeout).await?;
                     if node.catalog().pin().await?.locks().any(|it| it.id == id) {
                         round?;
                     }
                 }
                 Err(Obstacle::Changes(tables)) => {
                     wait.next_round(node, started, "an online schema change")?;
-                    check.check_changes(node, self.session, kv.meta(), tables).await?;
-                    node.pause_for_change(started).await?;
+                    check.check_changes(node, self.txn.session, kv.meta(), tables).await?;
+                    self.schema.pause_for_change(started).await?;
                 }
             }
         };
@@ -235,7 +236,7 @@ impl SchemaTxn {
                 Isolation::ReadCommitted => kv.begin_statement(),
             }
         }
-        self.state.lock().edit().locks.push(Arc::clone(&lock));
+        self.txn.state.lock().edit().locks.push(Arc::clone(&lock));
         Ok(lock)
     }
 
@@ -248,7 +249,7 @@ impl SchemaTxn {
         let pending = self.write_lock(kv, LockMode::Commit, 0).await?;
         let lock = self.publish_lock(&SchemaLock { written_tables, ..pending }, 0).await?;
         let lock = lock.map_err(|_| SqlError::internal("a commit cannot be announced"))?;
-        self.state.lock().edit().locks.push(Arc::clone(&lock));
+        self.txn.state.lock().edit().locks.push(Arc::clone(&lock));
         Ok(lock)
     }
 
@@ -258,7 +259,7 @@ impl SchemaTxn {
         policy: &LockWaitPolicy,
         started: u64,
     ) -> Result<()> {
-        let node = &*self.node;
+        let node = &*self.txn.node;
         let (mut wait, mut check) = (CatalogWait::for_lock(lock), DeadlockCheck::default());
         loop {
             let blockers = wait.blockers_except(node, &lock.session).await?;
@@ -274,9 +275,9 @@ impl SchemaTxn {
 
     /// Locks a table or sequence until the transaction ends, for LOCK TABLE.
     pub(crate) async fn lock_table(&self, table: u64, mode: LockMode) -> Result<()> {
-        let is_published = self.pin().await?.published().descriptor(table).is_some();
-        if is_published && !self.state.lock().has_lock(table, mode) {
-            self.acquire(borrowed(&mut *self.loan.lock().await)?, mode, table, 0).await?;
+        let is_published = self.txn.pin().await?.published().descriptor(table).is_some();
+        if is_published && !self.txn.state.lock().has_lock(table, mode) {
+            self.acquire(borrowed(&mut *self.txn.loan.lock().await)?, mode, table, 0).await?;
         }
         Ok(())
     }
@@ -284,13 +285,13 @@ impl SchemaTxn {
     /// Removes the records of the locks that the transaction no longer holds. If that fails, the
     /// next waiter or the catalog's maintenance removes them.
     pub(crate) async fn remove_released_locks(&self) {
-        let Some(catalog) = self.node.catalog().latest() else { return };
-        let is_own = |it: &&Arc<SchemaLock>| self.state.lock().tokens.contains(&it.token);
-        let released = catalog.locks().filter(is_own).filter(|it| !self.holds(it));
+        let Some(catalog) = self.txn.node.catalog().latest() else { return };
+        let is_own = |it: &&Arc<SchemaLock>| self.txn.state.lock().tokens.contains(&it.token);
+        let released = catalog.locks().filter(is_own).filter(|it| !self.txn.holds(it));
         let released: Vec<_> = released.cloned().collect();
         if !released.is_empty() {
-            let timeout = self.node.limits.table_lock_poll_interval;
-            drop(self.node.wait_for_release(None, &released, timeout).await);
+            let timeout = self.txn.node.limits.table_lock_poll_interval;
+            drop(self.schema.wait_for_release(None, &released, timeout).await);
         }
     }
 }

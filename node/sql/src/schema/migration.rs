@@ -6,15 +6,14 @@ use crdb_keys::layout;
 use crdb_value::Result;
 use crdb_zoneconfig::{NamedZone, ZoneChange, ZoneConfig};
 
-use super::ZoneAuthor;
+use super::{SchemaChanger, ZoneAuthor};
 use crate::catalog::ZoneName;
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 
 /// The cluster setting in which version 0.1 kept the TTL of all tables.
 const GC_TTL_SETTING: &str = "kv.gc.ttl";
 
-impl SqlNode {
+impl SchemaChanger {
     /// Moves the setting `kv.gc.ttl` of version 0.1 into the default zone. A node must not collect
     /// garbage before this has succeeded, or it would remove history that the setting keeps.
     ///
@@ -23,7 +22,7 @@ impl SqlNode {
         let key = layout::setting_key(GC_TTL_SETTING);
         let mut read = Batch::new();
         read.get(key.clone());
-        let Some(stored) = sql(self.kv.send(read, None, None).await)?.value(0)? else {
+        let Some(stored) = sql(self.node.kv.send(read, None, None).await)?.value(0)? else {
             return Ok(());
         };
         // Version 0.1 ignored a value that does not parse, too.
@@ -32,12 +31,12 @@ impl SqlNode {
         }
         let mut remove = Batch::new();
         remove.delete(key);
-        sql(self.kv.send(remove, None, None).await).map(drop)
+        sql(self.node.kv.send(remove, None, None).await).map(drop)
     }
 
     async fn set_default_ttl(&self, ttl: Duration) -> Result<()> {
         let zone = ZoneName::Range(NamedZone::Default.name().to_owned());
-        self.catalog().adopt_latest().await?;
+        self.node.catalog().adopt_latest().await?;
         // If the default zone is stored, another node has migrated it or a user has changed it
         // since.
         if self.zone_configs(vec![zone.clone()]).await?.iter().any(|report| report.stored) {

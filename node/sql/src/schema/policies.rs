@@ -7,6 +7,7 @@ use crdb_settings::Version;
 use crdb_sqlfront::ast::{self, PolicyAction, RowSecurityChange};
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::access::resolve_grantee;
 use super::ddl::find_table;
 use super::table_edits::TableEdits;
@@ -16,16 +17,15 @@ use crate::catalog::policy::{Policy, PolicyCommand};
 use crate::catalog::role::PUBLIC_ROLE;
 use crate::catalog::{Access, Rights, TableDesc, ViewDesc, dependents_error, undefined_table};
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
-impl SqlNode {
+impl SchemaChanger {
     /// Runs a statement on row-level security, and returns the notices.
     pub(crate) async fn change_policies(
         &self,
         info: &SessionInfo,
         statement: &ast::PolicyStatement,
     ) -> Result<Vec<String>> {
-        self.require_version(Version::V0_2, "policies and row-level security").await?;
+        self.node.require_version(Version::V0_2, "policies and row-level security").await?;
         self.edit_schema(info, &|edits, rights| {
             let (snapshot, if_exists) = (edits.snapshot, statement.if_exists);
             let name = unless_missing(table_name(info, snapshot, &statement.table), if_exists)?;

@@ -8,11 +8,12 @@ use crdb_value::Result;
 
 use super::change::{Change, Decision};
 use super::wait::CatalogWait;
+use super::{SchemaChanger, TxnChanger};
 use crate::activity::CancelFlag;
 use crate::audit::ChangedNames;
 use crate::catalog::{Draft, SchemaLock, Snapshot};
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 use crate::schema_txn::LockWaitPolicy;
 
 /// The destination that a statement's change went to.
@@ -26,7 +27,7 @@ pub(super) enum Applied {
 
 impl Applied {
     /// Waits until all nodes know a published change.
-    pub(super) async fn wait_for_nodes(self, node: &SqlNode) -> Result<()> {
+    pub(super) async fn wait_for_nodes(self, node: &NodeRuntime) -> Result<()> {
         match self {
             Self::Published(version) => CatalogWait::new(version).run(node).await,
             Self::Staged => Ok(()),
@@ -34,10 +35,10 @@ impl Applied {
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Whether changes of access fields take no locks. The commit of an old node would undo them.
     pub(super) fn merges_access(&self) -> bool {
-        self.settings.get(CLUSTER_VERSION) >= Version::V0_2
+        self.node.settings.get(CLUSTER_VERSION) >= Version::V0_2
     }
 
     /// Like [`Self::publish_change`], but first waits for the transactions that have locked an
@@ -46,7 +47,7 @@ impl SqlNode {
         &self,
         decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
     ) -> Result<(T, u64)> {
-        self.change_unlocked(self.limits.schema_change_wait, decide, |_, _| {}).await
+        self.change_unlocked(self.node.limits.schema_change_wait, decide, |_, _| {}).await
     }
 
     /// Like [`Self::change_catalog`], with a timeout for the locks that is zero for none. It passes
@@ -58,7 +59,7 @@ impl SqlNode {
         publishing: impl Fn(&T, u64),
     ) -> Result<(T, u64)> {
         let wait = LockWaitPolicy { timeout, nowait: false, cancel: CancelFlag::new() };
-        let started = self.clock.wall_nanos();
+        let started = self.node.clock.wall_nanos();
         loop {
             let attempt = self.publish_change(|snapshot, now| {
                 Ok(match decide(snapshot, now)? {
@@ -79,7 +80,7 @@ impl SqlNode {
                 (Ok(value), version) => return Ok((value, version)),
                 (Err(lock), _) => {
                     let round =
-                        wait.next_round(self, started, &format!("session {}", lock.session))?;
+                        wait.next_round(&self.node, started, &format!("session {}", lock.session))?;
                     Box::pin(self.wait_for_release(None, &[lock], round)).await?;
                 }
             }
@@ -117,7 +118,9 @@ impl SqlNode {
             Ok(decision)
         };
         if let Some(txn) = info.schema_txn() {
-            return Box::pin(txn.stage(decide)).await.map(|value| (value, Applied::Staged));
+            return Box::pin(TxnChanger::of(&txn).stage(decide))
+                .await
+                .map(|value| (value, Applied::Staged));
         }
         let publishing = |_: &T, _| info.effects.mark_published();
         let (value, version) =
@@ -128,13 +131,13 @@ impl SqlNode {
 
 /// Finds a lock on an object that `change` needs.
 fn blocking_lock(
-    node: &SqlNode,
+    schema: &SchemaChanger,
     snapshot: &Snapshot,
     change: &Change,
 ) -> Result<Option<Arc<SchemaLock>>> {
     if snapshot.locks().next().is_none() {
         return Ok(None);
     }
-    let needed = Draft::of(&change.writes)?.needed_locks(snapshot, node.merges_access());
+    let needed = Draft::of(&change.writes)?.needed_locks(snapshot, schema.merges_access());
     Ok(snapshot.locks().find(|it| needed.keys().any(|id| it.is_on(*id))).cloned())
 }

@@ -5,15 +5,15 @@
 
 use crdb_value::Result;
 
+use super::SchemaChanger;
 use super::change::{Change, Decision, mark_table};
-use crate::node::SqlNode;
 
 /// The ids of columns that each table skips. Its descriptor lists each of them.
 const SKIPPED_COLUMN_IDS: u32 = 100;
 /// The ids of indexes that each table skips. A TRUNCATE takes one for each index.
 const SKIPPED_INDEX_IDS: u64 = 100_000;
 
-impl SqlNode {
+impl SchemaChanger {
     /// Makes all tables skip the ids that lost changes may have used. `version` is the catalog
     /// version at which the recovery continues. Any node may call this, also again.
     pub async fn skip_lost_ids(&self, version: u64) -> Result<()> {
@@ -28,7 +28,7 @@ impl SqlNode {
                     next.elements.dropped_columns.extend(columns);
                     next.next_index_id += SKIPPED_INDEX_IDS;
                     change.put_table(&next);
-                    if change.size() >= self.limits.catalog_part_bytes {
+                    if change.size() >= self.node.limits.catalog_part_bytes {
                         break;
                     }
                 }

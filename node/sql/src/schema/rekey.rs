@@ -30,6 +30,7 @@ use crdb_settings::Version;
 use crdb_value::{Datum, FormatSettings, Result, Row, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfigs;
 
+use super::SchemaChanger;
 use super::alter::SchemaStatement;
 use super::auto_zones::Placement;
 use super::change::{Change, Decision, mark_table};
@@ -40,7 +41,6 @@ use crate::encoding::{
     RowDecoder, checked_row_key, checked_row_value, format_declared_key, format_implicit_key,
 };
 use crate::kv::{Batch, sql, to_sql_error};
-use crate::node::SqlNode;
 
 /// A function that computes the new descriptor from the table's current one.
 pub(crate) type NewKey<'a> = &'a (dyn Fn(&TableDesc) -> Result<TableDesc> + Sync);
@@ -73,7 +73,7 @@ impl ZoneHandling<'_> {
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Changes the primary key or the partitions of a table, and returns the notices. `new_key`
     /// computes the new descriptor; `placement` is given if the partitions change.
     pub(super) async fn rewrite_offline(
@@ -83,7 +83,7 @@ impl SqlNode {
         new_key: NewKey<'_>,
         placement: Option<&Placement>,
     ) -> Result<Vec<String>> {
-        let started = self.clock.wall_nanos();
+        let started = self.node.clock.wall_nanos();
         let zoning = ZoneHandling { placement, retains: self.may_retain().await? };
         let (begun, version) = self
             .change_catalog(|snapshot, now| {
@@ -96,7 +96,7 @@ impl SqlNode {
                 }
                 let new = new_key(table)?;
                 if new.needs_indexes_version() {
-                    return Err(self.version_error(
+                    return Err(self.node.version_error(
                         Version::INDEXES,
                         "RANGE and DEFAULT partitions on implicit columns",
                     ));
@@ -129,7 +129,7 @@ impl SqlNode {
         }
         let old = match begun {
             FirstStep::Done(notices) => {
-                return CatalogWait::new(version).run(self).await.map(|()| notices);
+                return CatalogWait::new(version).run(&self.node).await.map(|()| notices);
             }
             FirstStep::Offline(old) => old,
         };
@@ -138,7 +138,7 @@ impl SqlNode {
                 "The table is unchanged; repeat the statement when long transactions have ended.";
             CatalogWait::new(version)
                 .users_of([old.id])
-                .run(self)
+                .run(&self.node)
                 .await
                 .map_err(|error| error.with_hint(hint))?;
             let new = rekeyed_table(&old, new_key)?;
@@ -168,7 +168,7 @@ impl SqlNode {
         let (kept, mut removed) = (new.declared_key_prefixes(), old.declared_key_prefixes());
         removed.retain(|prefix| kept.binary_search(prefix).is_err());
         let mut left: Vec<Span> = removed.iter().map(|it| layout::prefix_span(it)).collect();
-        let mut renewed = self.clock.wall_nanos();
+        let mut renewed = self.node.clock.wall_nanos();
         while let Some(pairs) = self.read_chunk(&mut left).await? {
             cancel.check()?;
             if let Some(pair) = pairs.first() {
@@ -196,7 +196,7 @@ impl SqlNode {
             }
             self.renew_rewrite(old, &mut renewed).await?;
             let deadline = Timestamp::new(renewed, 0)
-                .add_nanos(crdb_keys::nanos(self.limits.schema_change_takeover));
+                .add_nanos(crdb_keys::nanos(self.node.limits.schema_change_takeover));
             // The table is offline and cannot change, so the next chunk can be read concurrently.
             let (written, next) =
                 futures::join!(self.write_rows(new, rows, deadline), self.read_chunk(&mut left));
@@ -210,8 +210,8 @@ impl SqlNode {
     async fn read_chunk(&self, left: &mut Vec<Span>) -> Result<Option<Vec<KeyValue>>> {
         let Some(span) = left.pop() else { return Ok(None) };
         let mut batch = Batch::new();
-        batch.scan(&span, self.limits.rekey_rows, self.limits.rekey_bytes, false);
-        let page = sql(self.kv.send(batch, None, None).await)?.page(0)?;
+        batch.scan(&span, self.node.limits.rekey_rows, self.node.limits.rekey_bytes, false);
+        let page = sql(self.node.kv.send(batch, None, None).await)?.page(0)?;
         Ok(Some(page.into_rows(left)))
     }
 
@@ -221,14 +221,14 @@ impl SqlNode {
         let mut pairs: Vec<(Key, Bytes)> = Vec::with_capacity(rows.len());
         let format = FormatSettings::default();
         for row in &rows {
-            let key = checked_row_key(&self.limits, new, row, &format)?;
+            let key = checked_row_key(&self.node.limits, new, row, &format)?;
             if !seen.insert(key.clone()) {
                 return Err(duplicate_key_error(new, row));
             }
-            let value = checked_row_value(&self.limits, new, &key, row, &format)?;
+            let value = checked_row_value(&self.node.limits, new, &key, row, &format)?;
             pairs.push((key, value));
         }
-        let mut parts = chunk_by_bytes(&pairs, self.limits.rekey_bytes);
+        let mut parts = chunk_by_bytes(&pairs, self.node.limits.rekey_bytes);
         parts.reverse();
         while let Some(part) = parts.pop() {
             let mut batch = Batch::new();
@@ -238,7 +238,7 @@ impl SqlNode {
             if batch.is_empty() {
                 continue;
             }
-            match self.kv.send(batch, None, Some(deadline)).await {
+            match self.node.kv.send(batch, None, Some(deadline)).await {
                 Ok(_) => {}
                 Err(SendError::CrossRange { .. }) if part.len() > 1 => {
                     let (left, right) = part.split_at(part.len() / 2);
@@ -269,8 +269,8 @@ impl SqlNode {
     /// Renews the descriptor if that is due, to show that the rewrite is alive. Fails if another
     /// node has aborted the rewrite.
     pub(super) async fn renew_rewrite(&self, old: &TableDesc, renewed: &mut u64) -> Result<()> {
-        let renew = crdb_keys::nanos(self.limits.rekey_renew);
-        if self.clock.wall_nanos().saturating_sub(*renewed) <= renew {
+        let renew = crdb_keys::nanos(self.node.limits.rekey_renew);
+        if self.node.clock.wall_nanos().saturating_sub(*renewed) <= renew {
             return Ok(());
         }
         (*renewed, _) = self
@@ -321,8 +321,9 @@ impl SqlNode {
             let mut change = Change::new(snapshot);
             change.drop_rows(found.id, rewriting);
             // Wait out the deadline of every write that may still be in flight.
-            let grace =
-                crdb_keys::nanos(self.limits.schema_change_takeover + self.clock.max_offset());
+            let grace = crdb_keys::nanos(
+                self.node.limits.schema_change_takeover + self.node.clock.max_offset(),
+            );
             change.end_copy(snapshot, table, now.saturating_add(grace));
             let mut back = mark_table(found, DescState::Public, snapshot, now);
             back.rewriting = None;

@@ -7,6 +7,7 @@ use crdb_sqlfront::ast;
 use crdb_value::Result;
 use crdb_value::names::quote_ident;
 
+use super::SchemaChanger;
 use super::alter::SchemaStatement;
 use super::table_edits::TableEdits;
 use crate::analyze::{is_index_name, rename_index};
@@ -17,7 +18,6 @@ use crate::catalog::{
     split_relation_name, undefined_table,
 };
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
 /// Fails if a table or sequence of `schema` cannot get this name.
 fn check_name(info: &SessionInfo, catalog: &CatalogData, schema: u64, name: &str) -> Result<()> {
@@ -104,15 +104,15 @@ pub(crate) enum Renamed<'a> {
     Sequence,
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Renames a relation, which also needs CREATE on its schema, and returns the notices.
     pub(crate) async fn rename_relation(
-        self: &Arc<Self>,
+        &self,
         statement: &SchemaStatement<'_>,
         (name, kind): (&TableName, Renamed<'_>),
         new: &str,
     ) -> Result<Vec<String>> {
-        self.require_version(Version::MIGRATIONS, "renames").await?;
+        self.node.require_version(Version::MIGRATIONS, "renames").await?;
         let info = statement.info;
         info.env.rights.check(&[Need::Privilege(Object::Schema(name.schema), CREATE)])?;
         match kind {

@@ -26,12 +26,13 @@ use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::{NamedZone, PRIMARY_INDEX_SUBZONE, ZoneConfig, ZoneConfigs};
 use futures::future::join_all;
 
+use super::SchemaChanger;
 use super::change::{Change, Decision};
 use crate::activity::CancelFlag;
 use crate::catalog::{CatalogData, Retained, Snapshot, TableDesc, ZoneObject};
 use crate::jobs::ClaimedJob;
-use crate::node::SqlNode;
 use crate::ranges::{self, RangeInfo};
+use crate::runtime::NodeRuntime;
 
 impl Change {
     /// Retains the keys of a table that this change drops. If the cluster version does not support
@@ -190,16 +191,16 @@ impl CatalogData {
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Whether the cluster version supports retained keys.
     pub(super) async fn may_retain(&self) -> Result<bool> {
-        self.has_version(Version::CLEANUP).await
+        self.node.has_version(Version::CLEANUP).await
     }
 
     /// Releases some of the retained keys whose rows were collected.
     pub(super) async fn release_collected(&self) -> Result<()> {
-        let catalog = self.catalog().pin().await?.data();
-        let now = self.clock.wall_nanos();
+        let catalog = self.node.catalog().pin().await?.data();
+        let now = self.node.clock.wall_nanos();
         let mut due: Vec<_> =
             catalog.retained.iter().filter(|it| it.writable_until < now).collect();
         if due.is_empty() {
@@ -207,17 +208,18 @@ impl SqlNode {
         }
         // Start at a random record, so that records with a long gc.ttlseconds do not starve the
         // others.
-        let start = usize::try_from(self.env.random_u64() % due.len() as u64).unwrap_or(0);
+        let start = usize::try_from(self.node.env.random_u64() % due.len() as u64).unwrap_or(0);
         due.rotate_left(start);
         let spans = catalog.retained_spans();
         let probe = async |id: u64| {
             for span in spans.get(&id).into_iter().flatten() {
                 // An unavailable range is checked again by a later call.
-                ranges::is_empty(self, span).await.ok().filter(|empty| *empty)?;
+                ranges::is_empty(&self.node, span).await.ok().filter(|empty| *empty)?;
             }
             Some(id)
         };
-        let ids: Vec<u64> = due.iter().take(self.limits.retained_probes).map(|it| it.id).collect();
+        let ids: Vec<u64> =
+            due.iter().take(self.node.limits.retained_probes).map(|it| it.id).collect();
         let collected: Vec<u64> =
             join_all(ids.into_iter().map(probe)).await.into_iter().flatten().collect();
         if collected.is_empty() {
@@ -243,11 +245,12 @@ impl SqlNode {
         renewed: &mut u64,
         cancel: &CancelFlag,
     ) -> Result<()> {
-        let mut wait = PlacementWait::new(self, &self.catalog().pin().await?.data(), old.id);
-        while !wait.is_done(self).await? {
+        let mut wait =
+            PlacementWait::new(&self.node, &self.node.catalog().pin().await?.data(), old.id);
+        while !wait.is_done(&self.node).await? {
             cancel.check()?;
             self.renew_rewrite(old, renewed).await?;
-            self.catalog().pause(wait.progressed).await;
+            self.node.catalog().pause(wait.progressed).await;
         }
         Ok(())
     }
@@ -259,12 +262,12 @@ impl SqlNode {
         catalog: &CatalogData,
         table: &TableDesc,
     ) -> Result<()> {
-        let mut wait = PlacementWait::new(self, catalog, table.id);
-        while !wait.is_done(self).await? {
+        let mut wait = PlacementWait::new(&self.node, catalog, table.id);
+        while !wait.is_done(&self.node).await? {
             "waiting for the new ranges to reach their zones"
                 .clone_into(&mut job.record.running_status);
             job.checkpoint().await?;
-            self.pause_job(wait.progressed).await;
+            self.node.jobs.pause_job(wait.progressed).await;
         }
         Ok(())
     }
@@ -282,7 +285,7 @@ struct PlacementWait {
 }
 
 impl PlacementWait {
-    fn new(node: &SqlNode, catalog: &CatalogData, table: u64) -> Self {
+    fn new(node: &NodeRuntime, catalog: &CatalogData, table: u64) -> Self {
         let mut left = catalog
             .copy_target(table)
             .map(|target| target.table.partition_zones())
@@ -293,7 +296,7 @@ impl PlacementWait {
     }
 
     /// Checks once. Fails with 55P03 if nothing has moved for `placement_wait`.
-    async fn is_done(&mut self, node: &SqlNode) -> Result<bool> {
+    async fn is_done(&mut self, node: &NodeRuntime) -> Result<bool> {
         let Some(peers) = node.peers().filter(|_| !self.left.is_empty()) else { return Ok(true) };
         let (ranges, stores) =
             (ranges::load(node, &layout::table_span(self.table), false).await?, peers.stores());

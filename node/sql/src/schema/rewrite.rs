@@ -15,6 +15,7 @@ use std::sync::Arc;
 use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::alter::SchemaStatement;
 use super::auto_zones::Placement;
 use super::change::Change;
@@ -23,7 +24,6 @@ use super::table_edits::TableEdits;
 use crate::analyze::dependent_keys;
 use crate::catalog::elements::{Elements, IndexState, Rewrite};
 use crate::catalog::{Retained, Snapshot, TableDesc, TableName};
-use crate::node::SqlNode;
 
 /// Returns the columns and indexes of a table, without its other elements.
 pub(super) fn layout_of(table: &TableDesc) -> TableDesc {
@@ -56,17 +56,17 @@ pub(super) fn check_copyable(snapshot: &Snapshot, table: &TableDesc) -> Result<(
         .with_hint("Drop that index or discard its zone configuration first."))
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Changes the primary key or the partitions of a table, and returns the notices. `new_key`
     /// computes the new descriptor; `placement` is given if the partitions change.
     pub(crate) async fn rewrite_table(
-        self: &Arc<Self>,
+        &self,
         statement: &SchemaStatement<'_>,
         name: &TableName,
         new_key: NewKey<'_>,
         placement: Option<&Placement>,
     ) -> Result<Vec<String>> {
-        if !self.has_version(Version::INDEXES).await? {
+        if !self.node.has_version(Version::INDEXES).await? {
             return Box::pin(self.rewrite_offline(statement, name, new_key, placement)).await;
         }
         self.alter_table(statement, name, &|edits, table| {

@@ -9,6 +9,7 @@ use crdb_sqlfront::ast;
 use crdb_value::system_names::{PUBLIC, SYSTEM};
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::access::resolve_role;
 use super::table_edits::TableEdits;
 use crate::analyze::{resolve_database, resolve_schema, schema_database};
@@ -18,7 +19,6 @@ use crate::catalog::{
     Object, ROOT, Rights, SchemaDesc, SequenceDesc, TableDesc, denied,
 };
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
 const DUPLICATE_SCHEMA: SqlState = SqlState("42P06");
 const RESERVED_NAME: SqlState = SqlState("42939");
@@ -159,14 +159,14 @@ impl TableEdits<'_> {
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Runs CREATE SCHEMA, and returns the notices.
     pub(crate) async fn create_schema(
         &self,
         info: &SessionInfo,
         create: &ast::CreateSchema,
     ) -> Result<Vec<String>> {
-        self.require_version(Version::MIGRATIONS, "schemas").await?;
+        self.node.require_version(Version::MIGRATIONS, "schemas").await?;
         let env = &info.env;
         self.edit_schema(info, &|edits, rights| {
             let snapshot = edits.snapshot;
@@ -198,7 +198,7 @@ impl SqlNode {
         info: &SessionInfo,
         drop: &ast::DropSchema,
     ) -> Result<Vec<String>> {
-        self.require_version(Version::MIGRATIONS, "schemas").await?;
+        self.node.require_version(Version::MIGRATIONS, "schemas").await?;
         self.edit_schema(info, &|edits, rights| {
             let mut schemas = BTreeMap::new();
             for name in &drop.names {
@@ -228,7 +228,7 @@ impl SqlNode {
         info: &SessionInfo,
         rename: &ast::RenameSchema,
     ) -> Result<Vec<String>> {
-        self.require_version(Version::MIGRATIONS, "schemas").await?;
+        self.node.require_version(Version::MIGRATIONS, "schemas").await?;
         self.edit_schema(info, &|edits, rights| {
             let (snapshot, name) = (edits.snapshot, rename.to.as_str());
             let schema = changed_schema(info, snapshot, rights, &rename.name)?;
@@ -260,7 +260,7 @@ impl SqlNode {
         info: &SessionInfo,
         rename: &ast::RenameDatabase,
     ) -> Result<Vec<String>> {
-        self.require_version(Version::MIGRATIONS, "renames of databases").await?;
+        self.node.require_version(Version::MIGRATIONS, "renames of databases").await?;
         let (old, new) = (rename.name.as_str(), rename.to.as_str());
         self.edit_schema(info, &|edits, rights| {
             let snapshot = edits.snapshot;

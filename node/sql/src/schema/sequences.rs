@@ -10,6 +10,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::change::{Change, Decision};
 use super::ddl::wrong_kind_error;
+use super::{SchemaChanger, TxnChanger};
 use crate::analyze::{apply_options, new_name, new_sequence};
 use crate::catalog::acl::{CREATE, ObjectKind};
 use crate::catalog::{
@@ -17,7 +18,6 @@ use crate::catalog::{
     undefined_table,
 };
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
 impl Change {
     pub(super) fn put_sequence(&mut self, snapshot: &Snapshot, sequence: SequenceDesc) {
@@ -68,14 +68,14 @@ fn counter_rules(it: &SequenceDesc) -> impl PartialEq + use<> {
     (it.id, it.restarts, it.increment, it.min, it.max, it.cycle)
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Runs CREATE SEQUENCE, and returns the notices.
     pub(crate) async fn create_sequence(
         &self,
         info: &SessionInfo,
         create: &ast::CreateSequence,
     ) -> Result<Vec<String>> {
-        self.require_version(Version::INDEXES, "sequences").await?;
+        self.node.require_version(Version::INDEXES, "sequences").await?;
         let (notices, applied) = self
             .apply_change(info, |snapshot, _| {
                 let rights = info.rights_at(snapshot);
@@ -105,7 +105,7 @@ impl SqlNode {
                 Ok(Decision::Publish(change, Vec::new()))
             })
             .await?;
-        applied.wait_for_nodes(self).await.map(|()| notices)
+        applied.wait_for_nodes(&self.node).await.map(|()| notices)
     }
 
     /// Runs ALTER SEQUENCE. Returns false, and changes nothing, if it needs a transaction's locks
@@ -131,15 +131,15 @@ impl SqlNode {
                 && (new.increment != old.increment
                     || txn.is_some() && bounds(&new) != bounds(&old));
             if !copies_counter || !is_published || locked.replace(old.id) == Some(old.id) {
-                break (self.sequence_state(&old).await?, copies_counter, counter_rules(&old));
+                break (self.node.sequence_state(&old).await?, copies_counter, counter_rules(&old));
             }
             let Some(txn) = &txn else { return Ok(false) };
             for id in old.pinned_ids() {
-                Box::pin(txn.lock_table(id, LockMode::All)).await?;
+                Box::pin(TxnChanger::of(txn).lock_table(id, LockMode::All)).await?;
             }
         };
         let restart = |new: &SequenceDesc| options.restart.map(|it| it.unwrap_or(new.start));
-        let switches = txn.is_none() && self.has_version(Version::V0_2).await?;
+        let switches = txn.is_none() && self.node.has_version(Version::V0_2).await?;
         let (new, applied) = self
             .apply_change(info, |snapshot, _| {
                 let old = find(snapshot, &info.rights_at(snapshot), name, Access::Owner)?;
@@ -172,7 +172,7 @@ impl SqlNode {
             })
             .await?;
         let Some(new) = new else { return Ok(false) };
-        applied.wait_for_nodes(self).await?;
+        applied.wait_for_nodes(&self.node).await?;
         if let Some(value) = restart(&new).filter(|_| !switches) {
             self.restart_sequence(info, &new, (value, false)).await?;
         } else if copies_counter {
@@ -191,9 +191,10 @@ impl SqlNode {
         (value, is_called): (i64, bool),
     ) -> Result<()> {
         let Some(txn) = info.schema_txn() else {
-            return self.set_sequence(sequence, value, is_called).await;
+            return self.node.set_sequence(sequence, value, is_called).await;
         };
-        let moved = txn.stage(|snapshot, _| {
+        let changer = TxnChanger::of(&txn);
+        let moved = changer.stage(|snapshot, _| {
             let old = snapshot.sequence_by_id(sequence.id);
             let old = old.ok_or_else(|| undefined_table(&sequence.name))?;
             let new = SequenceDesc { restarts: old.restarts + 1, ..SequenceDesc::clone(old) };
@@ -202,7 +203,7 @@ impl SqlNode {
             change.put_sequence(snapshot, new.clone());
             Ok(Decision::Publish(change, new))
         });
-        self.set_sequence(&Box::pin(moved).await?, value, is_called).await
+        self.node.set_sequence(&Box::pin(moved).await?, value, is_called).await
     }
 
     /// Runs DROP SEQUENCE, and returns the notices.
@@ -213,7 +214,7 @@ impl SqlNode {
         if_exists: bool,
         cascade: bool,
     ) -> Result<Vec<String>> {
-        self.has_version(Version::INDEXES).await?;
+        self.node.has_version(Version::INDEXES).await?;
         self.edit_schema(info, &|edits, rights| {
             for (at, name) in names.iter().enumerate() {
                 let missing = format!("sequence \"{}\" does not exist", name.shown);

@@ -1,12 +1,11 @@
 //! ALTER ... SET SCHEMA. An object keeps its id and its rows, so running statements are unaffected.
 
-use std::sync::Arc;
-
 use crdb_settings::{Dialect, Version};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::MovedKind;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::alter::SchemaStatement;
 use super::ddl::wrong_kind_error;
 use super::table_edits::TableEdits;
@@ -18,7 +17,6 @@ use crate::catalog::{
     undefined_table,
 };
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
 /// Resolves the schema that an object moves to. Returns `None` if it is there already.
 fn destination<'a>(
@@ -106,15 +104,15 @@ impl TableEdits<'_> {
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Moves a table, view, sequence or type to another schema.
     pub(crate) async fn set_schema(
-        self: &Arc<Self>,
+        &self,
         statement: &SchemaStatement<'_>,
         name: &TableName,
         set: &ast::SetSchema,
     ) -> Result<Vec<String>> {
-        self.require_version(Version::MIGRATIONS, "schemas").await?;
+        self.node.require_version(Version::MIGRATIONS, "schemas").await?;
         let info = statement.info;
         let known = info.env.catalog.as_ref().and_then(|it| it.table(name.schema, &name.name));
         if set.kind == MovedKind::Type {

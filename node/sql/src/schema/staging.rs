@@ -8,12 +8,13 @@ use std::sync::Arc;
 use crdb_keys::layout;
 use crdb_value::{Result, SqlError};
 
+use super::TxnChanger;
 use super::change::{Change, Decision};
 use super::deadlock::DeadlockCheck;
 use super::locks::borrowed;
 use crate::catalog::elements::IndexState;
 use crate::catalog::{CatalogData, DescState, Descriptor, Draft, LockMode, Snapshot, TableDesc};
-use crate::schema_txn::{Loan, SchemaTxn};
+use crate::schema_txn::Loan;
 
 /// Returns the error for a change that would have to move replicas first.
 fn placement_error() -> SqlError {
@@ -25,13 +26,13 @@ fn is_unfinished(table: &TableDesc) -> bool {
     table.state != DescState::Public || table.elements.job.is_some()
 }
 
-impl SchemaTxn {
+impl TxnChanger<'_> {
     /// Applies a change to the draft, and finishes everything that it starts.
     pub(super) async fn stage<T>(
         &self,
         decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
     ) -> Result<T> {
-        let mut loan = self.loan.lock().await;
+        let mut loan = self.txn.loan.lock().await;
         let loan = borrowed(&mut loan)?;
         let value = self.apply(loan, decide).await?;
         while let Some(table) = self.unfinished_table() {
@@ -43,7 +44,7 @@ impl SchemaTxn {
     /// Finds a table whose change the transaction has started. If it has changed only privileges,
     /// the table's state is that of another session's online change.
     fn unfinished_table(&self) -> Option<Arc<TableDesc>> {
-        let state = self.state.lock();
+        let state = self.txn.state.lock();
         let draft = &state.staged().draft;
         draft.written().find_map(|descriptor| match descriptor {
             Descriptor::Table(table) if is_unfinished(table) && draft.redefines(descriptor) => {
@@ -60,10 +61,10 @@ impl SchemaTxn {
         loan: &mut Loan,
         mut decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
     ) -> Result<T> {
-        let (started, mut check) = (self.node.clock.wall_nanos(), DeadlockCheck::default());
+        let (started, mut check) = (self.txn.node.clock.wall_nanos(), DeadlockCheck::default());
         loop {
-            let snapshot = self.pin().await?;
-            let (change, value) = match decide(&snapshot, self.node.clock.wall_nanos())? {
+            let snapshot = self.txn.pin().await?;
+            let (change, value) = match decide(&snapshot, self.txn.node.clock.wall_nanos())? {
                 Decision::Done(value) => return Ok(value),
                 Decision::Publish(change, value) => (change, value),
                 Decision::Wait => {
@@ -71,17 +72,19 @@ impl SchemaTxn {
                 }
                 Decision::WaitFor(tables) => {
                     drop(snapshot);
-                    loan.wait.next_round(&self.node, started, "an online schema change")?;
-                    check.check_changes(&self.node, self.session, loan.kv.meta(), tables).await?;
-                    self.node.pause_for_change(started).await?;
-                    self.node.catalog().adopt_latest().await?;
+                    loan.wait.next_round(&self.txn.node, started, "an online schema change")?;
+                    check
+                        .check_changes(&self.txn.node, self.txn.session, loan.kv.meta(), tables)
+                        .await?;
+                    self.schema.pause_for_change(started).await?;
+                    self.txn.node.catalog().adopt_latest().await?;
                     continue;
                 }
             };
             if change.changed_keys().zones {
                 return Err(placement_error());
             }
-            let ids = self.state.lock().ids.clone();
+            let ids = self.txn.state.lock().ids.clone();
             if change.next_id > ids.end {
                 drop(snapshot);
                 self.reserve_ids(loan, change.ids_taken).await?;
@@ -89,8 +92,8 @@ impl SchemaTxn {
             }
             let draft = Draft::of(&change.writes)?;
             snapshot.check_unreserved(&draft)?;
-            let mut missing = draft.needed_locks(snapshot.published(), self.node.merges_access());
-            missing.retain(|object, mode| !self.state.lock().has_lock(*object, *mode));
+            let mut missing = draft.needed_locks(snapshot.published(), self.schema.merges_access());
+            missing.retain(|object, mode| !self.txn.state.lock().has_lock(*object, *mode));
             if missing.is_empty() {
                 return self.add(snapshot.published(), draft, change).map(|()| value);
             }
@@ -102,11 +105,11 @@ impl SchemaTxn {
     }
 
     async fn reserve_ids(&self, loan: &mut Loan, needed: u64) -> Result<()> {
-        let locks = self.state.lock().staged().locks.clone();
+        let locks = self.txn.state.lock().staged().locks.clone();
         let before = locks.iter().filter(|it| it.mode() == LockMode::Ids).count();
-        let count = needed.max(self.node.limits.schema_txn_ids << before.min(10));
+        let count = needed.max(self.txn.node.limits.schema_txn_ids << before.min(10));
         let lock = self.acquire(loan, LockMode::Ids, 0, count).await?;
-        let state = &mut *self.state.lock();
+        let state = &mut *self.txn.state.lock();
         state.ids = lock.object..lock.ids_end;
         // The cached view has the old ids.
         state.edit();
@@ -115,7 +118,7 @@ impl SchemaTxn {
 
     /// Adds a change to the draft, without the records of its jobs.
     fn add(&self, base: &CatalogData, draft: Draft, change: Change) -> Result<()> {
-        let (state, most) = (&mut *self.state.lock(), self.node.limits.schema_txn_bytes);
+        let (state, most) = (&mut *self.txn.state.lock(), self.txn.node.limits.schema_txn_bytes);
         state.ids.start = change.next_id;
         let staged = state.edit();
         staged.draft.extend(draft, base);
@@ -132,8 +135,8 @@ impl SchemaTxn {
             return Err(placement_error());
         }
         if table.state == DescState::Public && table.elements.needs_row_pass() {
-            let catalog = self.pin().await?.data();
-            self.node.process_rows_in(loan, &catalog, table).await?;
+            let catalog = self.txn.pin().await?.data();
+            self.schema.process_rows_in(loan, &catalog, table).await?;
         }
         self.apply(loan, |snapshot, _| {
             // Its privileges may have changed during the pass over its rows.

@@ -13,13 +13,13 @@ use crdb_proto::kv::WaitPolicy;
 use crdb_settings::AUTOMATIC_STATISTICS;
 use crdb_value::{Datum, Result};
 
+use super::SchemaChanger;
 use super::change::{Change, Decision};
 use crate::activity::CancelFlag;
 use crate::catalog::elements::{ColumnStatistics, Statistics};
 use crate::catalog::{DescState, TableDesc};
 use crate::encoding::{RowDecoder, is_key_type};
 use crate::kv::{Batch, Reply, txn_error};
-use crate::node::SqlNode;
 use crate::yield_budget::YieldBudget;
 
 /// A k-minimum-values sketch of a column.
@@ -54,28 +54,20 @@ impl Sketch {
     }
 }
 
-impl SqlNode {
-    /// Counts written rows towards the next refresh. Only tables with secondary indexes are
-    /// refreshed.
-    pub(crate) fn count_changed_rows(&self, table: &TableDesc, rows: u64) {
-        if !table.elements.indexes.is_empty() {
-            *self.changed_rows.lock().entry(table.id).or_default() += rows;
-        }
-    }
-
+impl SchemaChanger {
     /// Refreshes the statistics of the tables in which this node has changed many rows. The server
     /// calls it every few seconds.
     pub async fn refresh_statistics(&self) -> Result<()> {
-        let catalog = self.catalog().pin().await?.data();
+        let catalog = self.node.catalog().pin().await?.data();
         let mut due = Vec::new();
-        self.changed_rows.lock().retain(|id, changed| {
+        self.node.changed_rows.lock().retain(|id, changed| {
             let Some(table) = catalog.table_by_id(*id) else { return false };
             let rows = table.elements.statistics.as_ref().map_or(0, |it| it.rows);
-            let is_due = *changed >= self.limits.statistics_changed_rows + rows / 5;
+            let is_due = *changed >= self.node.limits.statistics_changed_rows + rows / 5;
             due.extend(is_due.then_some(table));
             !is_due
         });
-        for table in due.into_iter().filter(|_| self.settings.get(AUTOMATIC_STATISTICS)) {
+        for table in due.into_iter().filter(|_| self.node.settings.get(AUTOMATIC_STATISTICS)) {
             self.analyze_table(table, &CancelFlag::new()).await?;
         }
         Ok(())
@@ -111,15 +103,15 @@ impl SqlNode {
     ) -> Result<Statistics> {
         let wanted: Vec<bool> =
             table.columns.iter().map(|column| is_key_type(column.spec.ty)).collect();
-        let (decoder, size) = (RowDecoder::new(table, &wanted), self.limits.statistics_hashes);
+        let (decoder, size) = (RowDecoder::new(table, &wanted), self.node.limits.statistics_hashes);
         let (mut sketches, mut rows, mut row) =
             (vec![Sketch::default(); wanted.len()], 0, Vec::new());
-        let mut budget = YieldBudget::new(self, cancel);
+        let mut budget = YieldBudget::new(&self.node, cancel);
         let mut spans = vec![layout::index_span(table.id, table.primary.id)];
         while let Some(span) = spans.pop() {
             let mut batch = Batch::new();
-            batch.scan(&span, self.limits.scan_rows, self.limits.scan_bytes, false);
-            let mut txn = self.txns.begin(TxnOptions {
+            batch.scan(&span, self.node.limits.scan_rows, self.node.limits.scan_bytes, false);
+            let mut txn = self.node.txns.begin(TxnOptions {
                 read_only: true,
                 implicit: true,
                 ..TxnOptions::default()
@@ -146,7 +138,7 @@ impl SqlNode {
         });
         Ok(Statistics {
             rows,
-            collected_nanos: self.clock.wall_nanos(),
+            collected_nanos: self.node.clock.wall_nanos(),
             columns: columns.collect(),
         })
     }

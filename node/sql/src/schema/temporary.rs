@@ -10,6 +10,7 @@ use crdb_liveness::LivenessRecord;
 use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::table_edits::TableEdits;
 use crate::activity::node_of;
 use crate::analyze::resolve_database;
@@ -17,7 +18,6 @@ use crate::catalog::acl::TEMPORARY;
 use crate::catalog::{Access, Acl, OnCommit, SchemaDesc};
 use crate::context::SessionInfo;
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 
 impl TableEdits<'_> {
     /// Drops the temporary schemas of a session in all databases, without notices.
@@ -29,14 +29,14 @@ impl TableEdits<'_> {
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Creates the temporary schema of a session in its current database, unless it exists.
     pub(crate) async fn create_temporary_schema(
         &self,
         info: &SessionInfo,
         session: u128,
     ) -> Result<()> {
-        self.require_version(Version::MIGRATIONS, "temporary tables").await?;
+        self.node.require_version(Version::MIGRATIONS, "temporary tables").await?;
         let (database, name) = (&info.env.database, SchemaDesc::temporary_name(session));
         self.edit_schema(info, &|edits, rights| {
             let found = resolve_database(edits.snapshot, database)?;
@@ -86,9 +86,9 @@ impl SqlNode {
 
     /// Drops the temporary schemas that their sessions have left behind.
     pub(super) async fn collect_temporary_schemas(&self) -> Result<()> {
-        let catalog = self.catalog().pin().await?.data();
+        let catalog = self.node.catalog().pin().await?.data();
         let sessions: BTreeSet<u128> = catalog.temporary_schemas().map(|(id, _)| id).collect();
-        let is_own = |session: &u128| node_of(*session) == self.node_id;
+        let is_own = |session: &u128| node_of(*session) == self.node.node_id;
         let alive = if sessions.iter().all(is_own) {
             BTreeSet::new()
         } else {
@@ -96,7 +96,7 @@ impl SqlNode {
         };
         for session in sessions {
             let is_running = match is_own(&session) {
-                true => self.activity.has_session(session),
+                true => self.node.activity.has_session(session),
                 false => alive.contains(&node_of(session)),
             };
             if !is_running {
@@ -110,8 +110,9 @@ impl SqlNode {
     async fn recently_alive(&self) -> Result<BTreeSet<NodeId>> {
         let mut batch = Batch::new();
         batch.scan(&layout::liveness_record_span(), 0, 0, false);
-        let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
-        let (now, grace) = (self.clock.now(), crdb_keys::nanos(self.limits.temporary_schema_grace));
+        let rows = sql(self.node.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
+        let (now, grace) =
+            (self.node.clock.now(), crdb_keys::nanos(self.node.limits.temporary_schema_grace));
         let mut alive = BTreeSet::new();
         for row in rows {
             let record = LivenessRecord::decode(&row.value)

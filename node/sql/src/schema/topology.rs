@@ -9,8 +9,8 @@ use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfig;
 use prost::Message as _;
 
+use super::SchemaChanger;
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 
 /// The locality tier that names a region.
 pub(crate) const REGION: &str = "region";
@@ -81,7 +81,7 @@ impl Topology {
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Reads the nodes and their membership.
     pub(crate) async fn topology(&self) -> Result<Topology> {
         let damaged = |error: &dyn std::error::Error| {
@@ -91,7 +91,7 @@ impl SqlNode {
         let scan = async |span| {
             let mut batch = Batch::new();
             batch.scan(&span, 0, 0, false);
-            sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()
+            sql(self.node.kv.send(batch, None, None).await)?.page(0)?.all_rows()
         };
         let mut topology = Topology { nodes: Vec::new(), decommissioned: BTreeSet::new() };
         for row in scan(layout::node_descriptor_span()).await? {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::change::{Change, Decision, mark_table};
 use super::ddl::find_table;
 use super::table_edits::TableEdits;
@@ -16,13 +17,12 @@ use crate::catalog::{
     undefined_table,
 };
 use crate::context::{PublishedChange, SessionInfo};
-use crate::node::SqlNode;
 use crate::schema_txn::LockWaitPolicy;
 
 /// Finds the tables of a TRUNCATE in a catalog version, unless its statement has to start over.
 type FindTargets<'a> = &'a (dyn Fn(&Snapshot) -> Result<Option<Vec<Arc<TableDesc>>>> + Sync);
 
-impl SqlNode {
+impl SchemaChanger {
     /// Runs TRUNCATE for several tables at once. With `restarts`, which needs `Version::V0_2`, the
     /// catalog version that empties them also restarts their sequences. Returns false, without an
     /// effect, if `targets` finds none.
@@ -32,7 +32,7 @@ impl SqlNode {
         targets: FindTargets<'_>,
         restarts: bool,
     ) -> Result<bool> {
-        let started = self.clock.wall_nanos();
+        let started = self.node.clock.wall_nanos();
         loop {
             let (tables, version) = self.take_offline(info, targets, restarts).await?;
             if tables.is_empty() {
@@ -51,7 +51,7 @@ impl SqlNode {
                 ),
                 _ => error,
             })?;
-            let catalog = self.catalog().pin().await?.data();
+            let catalog = self.node.catalog().pin().await?.data();
             let has_old_rows = tables.iter().any(|old| {
                 catalog.table_by_id(old.id).is_some_and(|it| it.primary.id == old.primary.id)
             });
@@ -95,7 +95,7 @@ impl SqlNode {
             *info.effects.published.lock() = Some(PublishedChange::Truncation { tables, version });
         };
         let timeout = Some(info.lock_timeout()?).filter(|it| !it.is_zero());
-        let timeout = timeout.unwrap_or(self.limits.schema_change_wait);
+        let timeout = timeout.unwrap_or(self.node.limits.schema_change_wait);
         let ((tables, _), version) = self.change_unlocked(timeout, decide, publishing).await?;
         Ok((tables, version))
     }
@@ -107,21 +107,21 @@ impl SqlNode {
         info: &SessionInfo,
         ids: &[u64],
     ) -> Result<Option<SqlError>> {
-        let (timeout, started) = (info.lock_timeout()?, self.clock.wall_nanos());
+        let (timeout, started) = (info.lock_timeout()?, self.node.clock.wall_nanos());
         if timeout.is_zero() {
             return Ok(None);
         }
         let Some((mut wait, _)) = self.wait_for_users(ids).await? else { return Ok(None) };
         let policy = LockWaitPolicy { timeout, nowait: false, cancel: CancelFlag::new() };
         loop {
-            let blockers = wait.users(self).await?;
+            let blockers = wait.users(&self.node).await?;
             if blockers.is_empty() {
                 return Ok(None);
             }
-            if let Err(error) = policy.next_round(self, started, &blockers.join(", ")) {
+            if let Err(error) = policy.next_round(&self.node, started, &blockers.join(", ")) {
                 return Ok(Some(error));
             }
-            self.catalog().pause(started).await;
+            self.node.catalog().pause(started).await;
         }
     }
 
@@ -129,7 +129,7 @@ impl SqlNode {
     /// that it has finished or goes on, as it always does before `Version::V0_2`: an old node would
     /// take the tables' return for the success of its own TRUNCATE.
     pub(crate) async fn undo_truncation(&self, ids: &[u64], version: u64) -> Result<bool> {
-        if !self.has_version(Version::V0_2).await? {
+        if !self.node.has_version(Version::V0_2).await? {
             return Ok(false);
         }
         let undone = self.change_catalog(|snapshot, now| {

@@ -4,6 +4,7 @@ use crdb_settings::Version;
 use crdb_sqlfront::ast::{self, ViewAction, ViewStatement};
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::SchemaChanger;
 use super::ddl::wrong_kind_error;
 use super::table_edits::TableEdits;
 use crate::analyze::{display_name, new_name, new_view, table_name};
@@ -13,7 +14,6 @@ use crate::catalog::{
     duplicate_relation, undefined_table,
 };
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 
 /// Finds a view, and fails if the name is that of another relation.
 pub(super) fn find_view<'a>(
@@ -64,7 +64,7 @@ fn check_replacement(old: &[ColumnDesc], new: &[ColumnDesc]) -> Result<()> {
     Ok(())
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Runs a statement about views, and returns the notices.
     pub(crate) async fn change_views(
         &self,
@@ -72,13 +72,13 @@ impl SqlNode {
         statement: &ViewStatement,
     ) -> Result<Vec<String>> {
         if matches!(statement, ViewStatement::Create(_)) {
-            self.require_version(Version::MIGRATIONS, "views").await?;
+            self.node.require_version(Version::MIGRATIONS, "views").await?;
         }
         if let ViewStatement::Create(ast::CreateView { options, .. })
         | ViewStatement::Alter { action: ViewAction::SetOptions(options), .. } = statement
             && [options.security_barrier, options.security_invoker].contains(&Some(true))
         {
-            self.require_version(Version::V0_2, "the security options of views").await?;
+            self.node.require_version(Version::V0_2, "the security options of views").await?;
         }
         self.edit_schema(info, &|edits, rights| match statement {
             ViewStatement::Create(create) => self.create_view(edits, info, rights, create),

@@ -20,9 +20,10 @@ use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
 use futures::future::join_all;
 
+use super::SchemaChanger;
 use crate::catalog::{LockMode, SchemaLock};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// A wait for the users of tables at catalog versions before a given one.
 pub(crate) struct CatalogWait {
@@ -63,7 +64,7 @@ impl CatalogWait {
 
     /// Checks once, and describes those that the wait is still for. If there are none, it raises
     /// the fence.
-    pub(super) async fn blockers(&mut self, node: &SqlNode) -> Result<Vec<String>> {
+    pub(super) async fn blockers(&mut self, node: &NodeRuntime) -> Result<Vec<String>> {
         let blockers = self.users(node).await?;
         if blockers.is_empty() {
             Box::pin(self.raise_fence(node, Bytes::new())).await?;
@@ -73,8 +74,8 @@ impl CatalogWait {
 
     /// Raises the fence once `kv` is the only user left, and lets `kv` pass it. Its writes must be
     /// flushed, so that it has no one-phase commit that could pass later.
-    pub(super) async fn fence_others(mut self, node: &SqlNode, kv: &mut Txn) -> Result<()> {
-        self.floor = node.nodes_behind(self.query.version).await?.1;
+    pub(super) async fn fence_others(mut self, node: &NodeRuntime, kv: &mut Txn) -> Result<()> {
+        self.floor = nodes_behind(node, self.query.version).await?.1;
         for table in self.query.used_tables.iter().chain(&self.query.written_tables) {
             kv.catalog_versions().pass_fence(*table, self.query.version);
         }
@@ -82,11 +83,11 @@ impl CatalogWait {
     }
 
     /// Makes sure that no older write to the tables commits any more, except by `exempt_txn`.
-    async fn raise_fence(&self, node: &SqlNode, exempt_txn: Bytes) -> Result<()> {
+    async fn raise_fence(&self, node: &NodeRuntime, exempt_txn: Bytes) -> Result<()> {
         let used: BTreeSet<u64> = self.query.used_tables.iter().copied().collect();
         let written = self.query.written_tables.iter().copied().filter(|it| !used.contains(it));
         let written: BTreeSet<u64> = written.collect();
-        if (used.is_empty() && written.is_empty()) || !node.has_fences().await? {
+        if (used.is_empty() && written.is_empty()) || !has_fences(node).await? {
             return Ok(());
         }
         let started = node.clock.wall_nanos();
@@ -112,8 +113,8 @@ impl CatalogWait {
     }
 
     /// Like [`Self::blockers`], but never raises the fence.
-    pub(super) async fn users(&mut self, node: &SqlNode) -> Result<Vec<String>> {
-        let (mut behind, floor) = node.nodes_behind(self.query.version).await?;
+    pub(super) async fn users(&mut self, node: &NodeRuntime) -> Result<Vec<String>> {
+        let (mut behind, floor) = nodes_behind(node, self.query.version).await?;
         self.floor = floor;
         behind.retain(|id| !self.cleared.contains(id));
         let query = &self.query;
@@ -137,7 +138,7 @@ impl CatalogWait {
     /// Like [`Self::users`], without the session whose id is `own`.
     pub(super) async fn blockers_except(
         &mut self,
-        node: &SqlNode,
+        node: &NodeRuntime,
         own: &str,
     ) -> Result<Vec<String>> {
         let mut blockers = self.users(node).await?;
@@ -146,7 +147,7 @@ impl CatalogWait {
     }
 
     /// Waits, and fails with 55P03 after `schema_change_wait`.
-    pub(super) async fn run(mut self, node: &SqlNode) -> Result<()> {
+    pub(super) async fn run(mut self, node: &NodeRuntime) -> Result<()> {
         let started = node.clock.wall_nanos();
         loop {
             let blockers = self.blockers(node).await?;
@@ -170,46 +171,45 @@ pub(super) fn waiting_error(blockers: &[String]) -> SqlError {
     SqlError::new(SqlState::LOCK_NOT_AVAILABLE, message)
 }
 
-impl SqlNode {
-    /// Whether the cluster version has the fence. Another node may have learned that first, and
-    /// rely on it, so only the stored version can deny it.
-    async fn has_fences(&self) -> Result<bool> {
-        if self.settings.get(CLUSTER_VERSION) >= Version::V0_2 {
-            return Ok(true);
-        }
-        let mut batch = Batch::new();
-        batch.get(layout::setting_key("version"));
-        let stored = sql(self.kv.send(batch, None, None).await)?.value(0)?;
-        let stored = stored.and_then(|it| std::str::from_utf8(&it).ok()?.parse::<Version>().ok());
-        Ok(stored >= Some(Version::V0_2))
-    }
-
-    /// Lists the nodes whose liveness records show a version before `version` in use, and returns
-    /// the oldest of these versions. A node is ignored once its record has been expired for longer
-    /// than the maximum clock offset.
-    async fn nodes_behind(&self, version: u64) -> Result<(Vec<NodeId>, u64)> {
-        let mut batch = Batch::new();
-        batch.scan(&layout::liveness_record_span(), 0, 0, false);
-        let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
-        let (now, offset) = (self.clock.now(), crdb_keys::nanos(self.clock.max_offset()));
-        let (mut behind, mut floor) = (Vec::new(), version);
-        for row in rows {
-            let record = LivenessRecord::decode(&row.value)
-                .map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))?;
-            if now <= record.expiration.add_nanos(offset)
-                && record.min_catalog_version_in_use < version
-            {
-                behind.push(record.node);
-                floor = floor.min(record.min_catalog_version_in_use);
-            }
-        }
-        Ok((behind, floor))
-    }
-
+impl SchemaChanger {
     /// Makes all nodes apply the zone configurations of `version` without waiting for their poll.
     pub(crate) async fn announce_zones(&self, version: u64) {
-        if let Some(peers) = self.peers() {
+        if let Some(peers) = self.node.peers() {
             peers.adopt_catalog(version).await;
         }
     }
+}
+
+/// Whether the cluster version has the fence. Another node may have learned that first, and
+/// rely on it, so only the stored version can deny it.
+async fn has_fences(node: &NodeRuntime) -> Result<bool> {
+    if node.settings.get(CLUSTER_VERSION) >= Version::V0_2 {
+        return Ok(true);
+    }
+    let mut batch = Batch::new();
+    batch.get(layout::setting_key("version"));
+    let stored = sql(node.kv.send(batch, None, None).await)?.value(0)?;
+    let stored = stored.and_then(|it| std::str::from_utf8(&it).ok()?.parse::<Version>().ok());
+    Ok(stored >= Some(Version::V0_2))
+}
+
+/// Lists the nodes whose liveness records show a version before `version` in use, and returns
+/// the oldest of these versions. A node is ignored once its record has been expired for longer
+/// than the maximum clock offset.
+async fn nodes_behind(node: &NodeRuntime, version: u64) -> Result<(Vec<NodeId>, u64)> {
+    let mut batch = Batch::new();
+    batch.scan(&layout::liveness_record_span(), 0, 0, false);
+    let rows = sql(node.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
+    let (now, offset) = (node.clock.now(), crdb_keys::nanos(node.clock.max_offset()));
+    let (mut behind, mut floor) = (Vec::new(), version);
+    for row in rows {
+        let record = LivenessRecord::decode(&row.value)
+            .map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))?;
+        if now <= record.expiration.add_nanos(offset) && record.min_catalog_version_in_use < version
+        {
+            behind.push(record.node);
+            floor = floor.min(record.min_catalog_version_in_use);
+        }
+    }
+    Ok((behind, floor))
 }

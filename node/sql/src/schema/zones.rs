@@ -6,17 +6,16 @@
 
 use crdb_keys::layout;
 use crdb_proto::kv::NodeDescriptor;
-use crdb_settings::{CLUSTER_VERSION, Version};
+use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::{ChangeOutcome, Rules, ZoneChange, ZoneConfig};
 use prost::Message as _;
 
-use super::ZoneAuthor;
 use super::change::{Change, Decision};
+use super::{SchemaChanger, ZoneAuthor};
 use crate::audit::AuditEvent;
 use crate::catalog::{ZoneName, ZoneObject, zone_error};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 
 /// The zone configuration of an object.
 #[derive(Clone, Debug)]
@@ -31,13 +30,13 @@ pub struct ZoneReport {
     pub whole: ZoneConfig,
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// The zone configurations of `names`, or of everything that has one if there are none.
     ///
     /// # Errors
     /// There is no such object, or the catalog cannot be read.
     pub async fn zone_configs(&self, names: Vec<ZoneName>) -> Result<Vec<ZoneReport>> {
-        let catalog = self.catalog().pin().await?.data();
+        let catalog = self.node.catalog().pin().await?.data();
         let objects: Vec<_> = if names.is_empty() {
             ZoneObject::configured(&catalog).into_iter().map(|it| (it.name(&catalog), it)).collect()
         } else {
@@ -64,7 +63,7 @@ impl SqlNode {
         change: &ZoneChange,
         author: ZoneAuthor<'_>,
     ) -> Result<bool> {
-        let object = name.find(&self.catalog().pin().await?.data())?;
+        let object = name.find(&self.node.catalog().pin().await?.data())?;
         self.configure_zone(&object, change, author, None).await
     }
 
@@ -77,13 +76,14 @@ impl SqlNode {
         event: Option<&AuditEvent>,
     ) -> Result<bool> {
         let needed = if object.is_subzone() { Version::PLACEMENT } else { Version::ZONE_CONFIGS };
-        self.require_version(needed, "zone configurations").await?;
+        self.node.require_version(needed, "zone configurations").await?;
         let features =
             "non-voters, even numbers of replicas, lease preferences and owners of zones";
-        let placement = self.require_version(Version::PLACEMENT, features).await;
-        let alternatives = self.require_version(Version::V0_2, "alternatives in constraints").await;
+        let placement = self.node.require_version(Version::PLACEMENT, features).await;
+        let alternatives =
+            self.node.require_version(Version::V0_2, "alternatives in constraints").await;
         let range_max_bytes_min =
-            i64::try_from(self.limits.range_max_bytes_min).unwrap_or(i64::MAX);
+            i64::try_from(self.node.limits.range_max_bytes_min).unwrap_or(i64::MAX);
         let rules = Rules { range_max_bytes_min, localities: self.node_localities().await? };
         let (path, mut is_changed) = (object.path(), false);
         let (known, version) = self
@@ -113,41 +113,14 @@ impl SqlNode {
                 }) {
                     placement.clone()?;
                 }
-                event.into_iter().for_each(|event| change.record(self, event));
+                event.into_iter().for_each(|event| change.record(&self.node, event));
                 is_changed = true;
                 Ok(Decision::Publish(change, true))
             })
             .await?;
-        event.into_iter().filter(|_| is_changed).for_each(|it| it.log_change(self));
+        event.into_iter().filter(|_| is_changed).for_each(|it| it.log_change(&self.node));
         self.announce_zones(version).await;
         Ok(known)
-    }
-
-    /// Whether the cluster version is at least `needed`.
-    pub(crate) async fn has_version(&self, needed: Version) -> Result<bool> {
-        if self.settings.get(CLUSTER_VERSION) < needed {
-            // The cached version may be stale.
-            self.refresh_settings().await?;
-        }
-        Ok(self.settings.get(CLUSTER_VERSION) >= needed)
-    }
-
-    /// Fails unless the cluster version is at least `needed`. `what` names the feature in the
-    /// error.
-    pub(crate) async fn require_version(&self, needed: Version, what: &str) -> Result<()> {
-        if self.has_version(needed).await? {
-            return Ok(());
-        }
-        Err(self.version_error(needed, what))
-    }
-
-    /// Returns the error for a feature that needs a later cluster version.
-    pub(super) fn version_error(&self, needed: Version, what: &str) -> SqlError {
-        let active = self.settings.get(CLUSTER_VERSION);
-        let message = format!("{what} need version {needed} of the cluster, which is at {active}");
-        SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message).with_hint(
-            "Start every node with the newer binary; the cluster then upgrades automatically.",
-        )
     }
 
     /// Reads the localities of all nodes that ever joined the cluster.
@@ -155,7 +128,7 @@ impl SqlNode {
         let mut batch = Batch::new();
         batch.scan(&layout::node_descriptor_span(), 0, 0, false);
         let mut localities = Vec::new();
-        for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()? {
+        for row in sql(self.node.kv.send(batch, None, None).await)?.page(0)?.all_rows()? {
             let node = NodeDescriptor::decode(row.value).map_err(|error| {
                 let message = format!("a node descriptor does not decode: {error}");
                 SqlError::new(SqlState::DATA_CORRUPTED, message)

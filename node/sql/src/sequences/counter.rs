@@ -7,7 +7,7 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use crate::catalog::SequenceDesc;
 use crate::kv::{Batch, sql, to_sql_error};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// The values of a sequence's counter key and restart key.
 type StoredCounter = [Option<Bytes>; 2];
@@ -100,7 +100,7 @@ pub(crate) fn decode_counter(stored: Option<&[u8]>) -> Result<i128> {
     })
 }
 
-impl SqlNode {
+impl NodeRuntime {
     /// Allocates between one and `count` values. A request with an unknown outcome is sent again,
     /// which can only leave a gap.
     pub(super) async fn allocate_values(&self, sequence: &SequenceDesc, count: u64) -> Result<Run> {

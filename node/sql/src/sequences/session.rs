@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use super::counter::Run;
 use crate::catalog::SequenceDesc;
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 /// The sequence values of one session.
 #[derive(Default)]
@@ -139,7 +139,7 @@ impl SessionSequences {
     /// Allocates the values for `count` calls of `nextval` in one request.
     pub(crate) async fn reserve(
         &self,
-        node: &SqlNode,
+        node: &NodeRuntime,
         sequence: &SequenceDesc,
         count: u64,
     ) -> Result<()> {
@@ -155,7 +155,11 @@ impl SessionSequences {
     }
 
     /// Implements `nextval`.
-    pub(crate) async fn next_value(&self, node: &SqlNode, sequence: &SequenceDesc) -> Result<i64> {
+    pub(crate) async fn next_value(
+        &self,
+        node: &NodeRuntime,
+        sequence: &SequenceDesc,
+    ) -> Result<i64> {
         loop {
             let drawn = self.0.lock().draw(sequence, node.limits.sequence_runs);
             match drawn {

@@ -108,8 +108,11 @@ impl Session {
         };
         let event = self.access_event(statement);
         self.lend_txn(cancel).await?;
-        let notices =
-            self.info.node.run_access_statement(&self.info, statement, &options, &event).await?;
+        let notices = self
+            .services
+            .schema
+            .run_access_statement(&self.info, statement, &options, &event)
+            .await?;
         result.notices.extend(notices.into_iter().map(|AccessNotice { message, warning }| {
             match warning {
                 Some(code) => Notice { severity: Severity::Warning, code, message, hint: None },

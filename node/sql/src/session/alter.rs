@@ -48,7 +48,7 @@ impl Session {
         alter: &ast::AlterTable,
         source: Source<'_>,
     ) -> Result<Vec<String>> {
-        let (node, actions) = (Arc::clone(&self.info.node), alter.actions.as_slice());
+        let (node, actions) = (Arc::clone(&self.services), alter.actions.as_slice());
         let (name, exists) = self.altered_name(&alter.table, alter.if_exists).await?;
         let mut notices = skipped(&name, exists);
         if !exists {
@@ -63,12 +63,16 @@ impl Session {
         let commits = needs_transaction(actions)
             && self.begin_schema_transaction("changes of identity columns", source.cancel).await?;
         if !actions.iter().all(is_on_constraint) {
-            node.require_version(Version::MIGRATIONS, "changes of columns and keys").await?;
+            node.runtime
+                .require_version(Version::MIGRATIONS, "changes of columns and keys")
+                .await?;
         }
         // An older cluster runs its actions one after the other.
-        let is_stepwise = !node.has_version(Version::MIGRATIONS).await?;
+        let is_stepwise = !node.runtime.has_version(Version::MIGRATIONS).await?;
         for actions in actions.chunks(if is_stepwise { 1 } else { actions.len().max(1) }) {
-            notices.extend(node.run_actions(&self.schema_statement(source), &name, actions).await?);
+            notices.extend(
+                node.schema.run_actions(&self.schema_statement(source), &name, actions).await?,
+            );
         }
         for (column, options) in actions.iter().filter_map(sequence_options) {
             let sequence = self.identity_sequence(&name, column).await?;
@@ -87,8 +91,8 @@ impl Session {
         name: &TableName,
         options: &ast::SequenceOptions,
     ) -> Result<()> {
-        let (node, mut commits) = (Arc::clone(&self.info.node), false);
-        while !node.try_alter_sequence(&self.info, name, options).await? {
+        let (node, mut commits) = (Arc::clone(&self.services), false);
+        while !node.schema.try_alter_sequence(&self.info, name, options).await? {
             commits |=
                 self.begin_schema_transaction("changes of increments", source.cancel).await?;
         }
@@ -106,14 +110,14 @@ impl Session {
             return Ok(false);
         }
         let statement = ast::ViewStatement::Alter { name: name.clone(), if_exists: false, action };
-        self.info.node.change_views(&self.info, &statement).await.map(|_| true)
+        self.services.schema.change_views(&self.info, &statement).await.map(|_| true)
     }
 
     /// Waits a moment for tables that are offline or `paused`, and ends overdue pauses.
     pub(super) async fn wait_for_pause(&self, paused: &[u64], cancel: &CancelFlag) -> Result<()> {
         cancel.check()?;
         if let Some(catalog) = &self.info.env.catalog {
-            self.info.node.end_long_pauses(catalog, paused).await?;
+            self.services.schema.end_long_pauses(catalog, paused).await?;
         }
         self.wait_for_offline_table().await
     }
@@ -159,8 +163,9 @@ impl Session {
         if matches!(kind, Renamed::Table) && self.alter_if_view(&alter.name.table, action).await? {
             return Ok(Vec::new());
         }
-        let node = Arc::clone(&self.info.node);
-        node.rename_relation(&self.schema_statement(source), (&name, kind), new.last().as_str())
+        let node = Arc::clone(&self.services);
+        node.schema
+            .rename_relation(&self.schema_statement(source), (&name, kind), new.last().as_str())
             .await
     }
 

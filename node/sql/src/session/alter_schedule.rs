@@ -22,7 +22,7 @@ impl Session {
         let mut result = ExecResult::default();
         for id in self.evaluate_ids(ids, "schedule", params, cancel).await? {
             let (node, rights) = (&self.info.node, &self.info.env.rights);
-            let old = node.controlled_schedule(id, rights).await?;
+            let old = self.services.backups.controlled_schedule(id, rights).await?;
             let (mut new, now) = (old.clone(), node.clock.wall_nanos());
             let catalog = node.catalog().pin().await?.data();
             old.targets.check(rights, &catalog)?;
@@ -35,14 +35,19 @@ impl Session {
             let take_over = changes.iter().any(|change| {
                 matches!(change, ScheduleChange::Options(it) if it.has("ignore_existing_backups"))
             });
-            node.resolve_collection(&new.uris, new.passphrase.clone(), rights).await?;
+            self.services
+                .backups
+                .resolve_collection(&new.uris, new.passphrase.clone(), rights)
+                .await?;
             if take_over || (&new.uris, &new.passphrase) != (&old.uris, &old.passphrase) {
-                let notices = Box::pin(node.check_schedule(&new, take_over)).await?;
+                let notices =
+                    Box::pin(self.services.backups.check_schedule(&new, take_over)).await?;
                 result.notices.extend(notices.into_iter().map(Notice::new));
             }
             let event = self.audit_event("alter_schedule", &statement.to_string());
             let event = event.with("ScheduleID", id.to_string());
-            let altered = Box::pin(node.alter_schedule(&old, &new, &event)).await?;
+            let altered =
+                Box::pin(self.services.backups.alter_schedule(&old, &new, &event)).await?;
             result.rows.push(schedule_row(altered));
         }
         Ok(result)

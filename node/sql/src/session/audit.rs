@@ -15,15 +15,15 @@ use crate::catalog::acl::{Held, Mask, SELECT};
 use crate::catalog::role::Audited;
 use crate::catalog::{CatalogData, Object};
 use crate::context::SessionEffects;
-use crate::node::SqlNode;
 use crate::plan::{PlanTables, Prepared};
+use crate::runtime::NodeRuntime;
 
 /// The record of a running schema change. If the change is interrupted, dropping this writes it.
 pub(super) struct DdlEvent {
     event: Option<AuditEvent>,
     /// Whether the statement records its success by itself.
     has_own_event: bool,
-    node: Arc<SqlNode>,
+    node: Arc<NodeRuntime>,
     effects: Arc<SessionEffects>,
 }
 

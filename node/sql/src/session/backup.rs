@@ -17,11 +17,12 @@ use super::run::read_only_error;
 use super::{CancelFlag, ExecResult, Notice, Session};
 use crate::analyze::undefined_database;
 use crate::backup::{
-    Arguments, BackupMode, BackupSpec, Connection, RestoreOptions, RestoreSpec, RestoreTargets,
-    Targets, backup_error,
+    Arguments, BackupMode, BackupRunner, BackupSpec, Connection, RestoreOptions, RestoreRunner,
+    RestoreSpec, RestoreTargets, Targets, backup_error,
 };
 use crate::catalog::{Need, Object, named_schemas};
 use crate::context::Params;
+use crate::jobs::JobRunner;
 use crate::kv::Batch;
 use crate::schema::resolve_grantee;
 
@@ -80,11 +81,15 @@ impl Session {
             }
             BackupStatement::Restore(restore) => {
                 let spec = Box::pin(self.restore_spec(restore, params)).await?;
-                let (node, from) = (Arc::clone(&self.info.node), spec.collection.clone());
+                let from = spec.collection.clone();
                 match Box::pin(self.run_job(JobSpec::Restore(spec), &restore.options, cancel)).await
                 {
                     Ok(result) => result,
-                    Err(error) => return Err(Box::pin(node.explain_damage(&from, error)).await),
+                    Err(error) => {
+                        return Err(
+                            Box::pin(self.services.backups.explain_damage(&from, error)).await
+                        );
+                    }
                 }
             }
             BackupStatement::DropChain { if_exists, chain, collection, options } => {
@@ -111,7 +116,7 @@ impl Session {
     }
 
     pub(super) fn backup_arguments<'a>(&'a self, params: Params<'a>) -> Arguments<'a> {
-        Arguments { info: &self.info, params }
+        Arguments { backups: &self.services.backups, info: &self.info, params }
     }
 
     async fn backup_time(&mut self, e: Option<&Expr>, params: Params<'_>) -> Result<Option<AsOf>> {
@@ -221,7 +226,8 @@ impl Session {
         let node = &self.info.node;
         if error.code != SqlState::INSUFFICIENT_PRIVILEGE
             && node.has_version(Version::BACKUPS).await.unwrap_or(false)
-            && let Err(error) = node.record_backup_failure(node.env.unique_row_id()).await
+            && let Err(error) =
+                self.services.backups.record_backup_failure(node.env.unique_row_id()).await
         {
             tracing::warn!(%error, "cannot count a failed backup");
         }
@@ -244,27 +250,31 @@ impl Session {
         // The attempt is recorded, because a canceled statement may leave a job behind.
         node.send_audited(Batch::new(), Some(&event.with("JobID", id.to_string()))).await?;
         self.running_job = Some((id, token));
-        match spec {
+        let services = Arc::clone(&self.services);
+        let runner: &dyn JobRunner = match spec {
             JobSpec::Backup(spec) => {
-                if let Err(error) = Box::pin(node.start_backup(id, &user, spec)).await {
+                if let Err(error) = Box::pin(services.backups.start_backup(id, &user, spec)).await {
                     return Err(Box::pin(self.count_failed_start(error)).await);
                 }
+                &BackupRunner(&services.backups)
             }
             JobSpec::Restore(spec) => {
                 let role = self.info.env.rights.role()?;
-                Box::pin(node.start_restore_as(id, (&user, role), spec)).await?;
+                Box::pin(services.backups.start_restore_as(id, (&user, role), spec)).await?;
+                &RestoreRunner(&services.backups)
             }
-        }
+        };
         if options.has("detached") {
             self.running_job = None;
             // The job exists, so the statement must not fail. SHOW JOBS has the notices too.
-            let job = node.read_job(id).await.ok().flatten();
+            let job = node.jobs.read_job(id).await.ok().flatten();
             let notices =
                 job.into_iter().flat_map(|(job, _)| job.notices).map(Notice::new).collect();
             let rows = vec![vec![Datum::Int(id)]];
             return Ok(ExecResult { rows, notices, ..ExecResult::default() });
         }
-        let outcome = node.follow_claimed(id, token, Duration::ZERO, cancel).boxed().await;
+        let outcome =
+            services.schema.follow_claimed(runner, id, token, Duration::ZERO, cancel).boxed().await;
         // Only a statement that was interrupted cancels its job.
         if outcome.is_ok() || cancel.check().is_ok() {
             self.running_job = None;
@@ -302,14 +312,15 @@ impl Session {
         let (name, collection) =
             (arguments.text(chain)?, arguments.collection(uris, options).await?);
         let (name, location) = (name.trim_matches('/'), collection.default_uri().location());
-        let repository = node.open_collection(&collection).await?;
+        let repository = self.services.backups.open_collection(&collection).await?;
         // The attempt is recorded, because an interrupted deletion already hides the chain.
         let event = self.audit_event("drop_backup", &statement.to_string());
         node.send_audited(Batch::new(), Some(&event)).await?;
         let plan = repository.plan_drop(name, options.has("force"));
         let deletion = Box::pin(plan).await.map_err(backup_error)?;
-        let existed = !node.delete_chains(&repository, &deletion).await?.is_empty();
-        if node.forget_chain(&location, name).await? || existed {
+        let existed =
+            !self.services.backups.delete_chains(&repository, &deletion).await?.is_empty();
+        if self.services.backups.forget_chain(&location, name).await? || existed {
             let notice =
                 deletion.incomplete.map(|it| Notice::new(format!("some files stay: {it}")));
             return Ok(ExecResult { notices: Vec::from_iter(notice), ..ExecResult::default() });
@@ -346,7 +357,7 @@ impl Session {
         let event = event.with_list("Roles", roles.iter().map(|it| catalog.roles.name(*it)));
         let event = event.with("Action", statement.tag()).with_list("Objects", [&name]);
         let event = event.with_list("Privileges", ["USAGE"]);
-        self.info.node.grant_connection(&name, (action.is_grant(), &roles), &event).await?;
+        self.services.backups.grant_connection(&name, (action.is_grant(), &roles), &event).await?;
         Ok(ExecResult::default())
     }
 
@@ -356,7 +367,7 @@ impl Session {
         statement: &BackupStatement,
         params: Params<'_>,
     ) -> Result<ExecResult> {
-        let (node, arguments) = (&self.info.node, self.backup_arguments(params));
+        let arguments = self.backup_arguments(params);
         let event = |kind| self.audit_event(kind, &statement.to_string());
         let connection = |name, uri| {
             let (name, uri) = (arguments.text(name)?, arguments.text(uri)?);
@@ -366,17 +377,18 @@ impl Session {
             BackupStatement::CreateConnection { if_not_exists, name, uri } => {
                 let (connection, event) =
                     (connection(name, uri)?, event("create_external_connection"));
-                let outcome = node.put_connection(&connection, false, &event).await;
+                let outcome =
+                    self.services.backups.put_connection(&connection, false, &event).await;
                 (outcome, if_not_exists.then_some(SqlState::DUPLICATE_OBJECT))
             }
             BackupStatement::AlterConnection { name, uri } => {
                 let (connection, event) =
                     (connection(name, uri)?, event("alter_external_connection"));
-                (node.put_connection(&connection, true, &event).await, None)
+                (self.services.backups.put_connection(&connection, true, &event).await, None)
             }
             BackupStatement::DropConnection { if_exists, name } => {
                 let (name, event) = (arguments.text(name)?, event("drop_external_connection"));
-                let outcome = node.drop_connection(&name, &event).await;
+                let outcome = self.services.backups.drop_connection(&name, &event).await;
                 (outcome, if_exists.then_some(SqlState::UNDEFINED_OBJECT))
             }
             _ => return Err(SqlError::internal("not a statement on an external connection")),

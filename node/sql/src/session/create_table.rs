@@ -115,7 +115,7 @@ impl Session {
         let columns = query.and_then(|it| it.columns.as_deref()).unwrap_or_default();
         let analyze = |catalog: &CatalogData| new_table(info, catalog, create, columns);
         let tag = if query.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
-        let created = match info.node.create_table(info, &analyze, false).await {
+        let created = match self.services.schema.create_table(info, &analyze, false).await {
             Err(error) if create.if_not_exists && catalog.has_relation(name.schema, &name.name) => {
                 if error.code != SqlState::DUPLICATE_TABLE {
                     return Err(error);

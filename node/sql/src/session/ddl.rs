@@ -41,8 +41,8 @@ impl Session {
         parsed: &Parsed,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
-        let (node, source) = (Arc::clone(&self.info.node), Source { parsed, cancel });
-        let started = node.clock.wall_nanos();
+        let (node, source) = (Arc::clone(&self.services), Source { parsed, cancel });
+        let started = node.runtime.clock.wall_nanos();
         self.lend_txn(cancel).await?;
         self.begin_statement().await?;
         self.prepare_persistence(&parsed.statement).await?;
@@ -64,7 +64,7 @@ impl Session {
                 }
                 Err(_) => {}
             }
-            node.delete_dropped_rows(started).await;
+            node.schema.delete_dropped_rows(started).await;
         }
         outcome.map(|notices| with_notices(tag, notices))
     }
@@ -75,7 +75,9 @@ impl Session {
             node.require_version(Version::MIGRATIONS, "generated columns").await?;
         }
         let (info, if_not_exists) = (&self.info, create.if_not_exists);
-        let created = node
+        let created = self
+            .services
+            .schema
             .create_table(
                 &self.info,
                 &|catalog| new_table(info, catalog, create, &[]),
@@ -88,18 +90,21 @@ impl Session {
 
     /// Runs a change of a relation or a type, and passes any other on.
     async fn run_change(&mut self, source: Source<'_>) -> Result<Changed> {
-        let node = Arc::clone(&self.info.node);
+        let node = Arc::clone(&self.services);
         Ok(match &source.parsed.statement {
             Statement::DropTable(drop) => {
                 let names = self.table_names(&drop.names, drop.if_exists).await?;
                 let cascade = drop.behavior == DropBehavior::Cascade;
-                ("DROP TABLE", node.drop_tables(&self.info, &names, drop.if_exists, cascade).await)
+                (
+                    "DROP TABLE",
+                    node.schema.drop_tables(&self.info, &names, drop.if_exists, cascade).await,
+                )
             }
             Statement::CreateIndex(create) => {
                 let name = self.relation_name(&create.table).await?;
                 (
                     "CREATE INDEX",
-                    node.create_index(&self.schema_statement(source), &name, create).await,
+                    node.schema.create_index(&self.schema_statement(source), &name, create).await,
                 )
             }
             Statement::DropIndex(drop) => ("DROP INDEX", self.drop_indexes(drop, source).await),
@@ -115,7 +120,7 @@ impl Session {
                 self.repartition(alter, source).await,
             ),
             Statement::CreateSequence(create) => {
-                ("CREATE SEQUENCE", node.create_sequence(&self.info, create).await)
+                ("CREATE SEQUENCE", node.schema.create_sequence(&self.info, create).await)
             }
             Statement::AlterSequence(alter) => {
                 let (name, exists) = self.altered_name(&alter.name, alter.if_exists).await?;
@@ -131,11 +136,11 @@ impl Session {
                 let cascade = drop.behavior == DropBehavior::Cascade;
                 (
                     "DROP SEQUENCE",
-                    node.drop_sequences(&self.info, &names, drop.if_exists, cascade).await,
+                    node.schema.drop_sequences(&self.info, &names, drop.if_exists, cascade).await,
                 )
             }
-            Statement::View(it) => (it.tag(), node.change_views(&self.info, it).await),
-            Statement::Policy(it) => (it.tag(), node.change_policies(&self.info, it).await),
+            Statement::View(it) => (it.tag(), node.schema.change_views(&self.info, it).await),
+            Statement::Policy(it) => (it.tag(), node.schema.change_policies(&self.info, it).await),
             Statement::Type(it) => (it.tag(), self.change_types(it, source).await),
             _ => return self.change_database(source).await,
         })
@@ -143,7 +148,7 @@ impl Session {
 
     /// Runs a change of a database, or of its schemas, extensions or comments.
     async fn change_database(&mut self, source: Source<'_>) -> Result<Changed> {
-        let node = Arc::clone(&self.info.node);
+        let node = Arc::clone(&self.services);
         Ok(match &source.parsed.statement {
             Statement::CreateDatabase(create) => {
                 ("CREATE DATABASE", self.create_database(create).await)
@@ -153,25 +158,28 @@ impl Session {
                 ("ALTER DATABASE", self.set_database_default(set).await)
             }
             Statement::RenameDatabase(it) => {
-                ("ALTER DATABASE", node.rename_database(&self.info, it).await)
+                ("ALTER DATABASE", node.schema.rename_database(&self.info, it).await)
             }
             Statement::CreateSchema(it) => {
-                ("CREATE SCHEMA", node.create_schema(&self.info, it).await)
+                ("CREATE SCHEMA", node.schema.create_schema(&self.info, it).await)
             }
-            Statement::DropSchema(it) => ("DROP SCHEMA", node.drop_schemas(&self.info, it).await),
+            Statement::DropSchema(it) => {
+                ("DROP SCHEMA", node.schema.drop_schemas(&self.info, it).await)
+            }
             Statement::RenameSchema(it) => {
-                ("ALTER SCHEMA", node.rename_schema(&self.info, it).await)
+                ("ALTER SCHEMA", node.schema.rename_schema(&self.info, it).await)
             }
             Statement::SetSchema(it) => (it.tag(), self.set_schema(it, source).await),
-            Statement::Discard(_) => {
-                ("DISCARD TEMP", node.discard_temporary(&self.info, self.registration.id()).await)
-            }
-            Statement::Comment(it) => ("COMMENT", node.comment(&self.info, it).await),
+            Statement::Discard(_) => (
+                "DISCARD TEMP",
+                node.schema.discard_temporary(&self.info, self.registration.id()).await,
+            ),
+            Statement::Comment(it) => ("COMMENT", node.schema.comment(&self.info, it).await),
             Statement::CreateExtension(it) => {
-                ("CREATE EXTENSION", node.create_extension(&self.info, it).await)
+                ("CREATE EXTENSION", node.schema.create_extension(&self.info, it).await)
             }
             Statement::DropExtension(it) => {
-                ("DROP EXTENSION", node.drop_extensions(&self.info, it).await)
+                ("DROP EXTENSION", node.schema.drop_extensions(&self.info, it).await)
             }
             other => return Err(unsupported_statement(other)),
         })
@@ -278,7 +286,8 @@ impl Session {
             rights.check(&[Need::Member(owner)]).map(|()| owner)
         };
         self.info.effects.mark_published();
-        let created = self.info.node.create_database(name, create.if_not_exists, &owner).await?;
+        let created =
+            self.services.schema.create_database(name, create.if_not_exists, &owner).await?;
         Ok(Vec::from_iter(match &create.owner {
             _ if !created => Some(format!("database \"{name}\" already exists, skipping")),
             Some(owner) if named.is_none() => {
@@ -297,8 +306,8 @@ impl Session {
             ));
         }
         let dropped = self
-            .info
-            .node
+            .services
+            .schema
             .drop_database(
                 &self.info,
                 name,
@@ -316,8 +325,8 @@ impl Session {
         let change = change.map_err(|error| error.with_position(set.pos.0))?;
         let edit =
             |defaults: &mut std::collections::BTreeMap<String, String>| change.apply(defaults);
-        self.info
-            .node
+        self.services
+            .schema
             .alter_database_defaults(&self.info, &set.database.value, edit)
             .await
             .map(|()| Vec::new())
@@ -328,9 +337,11 @@ impl Session {
         set: &ast::SetSchema,
         source: Source<'_>,
     ) -> Result<Vec<String>> {
-        let node = Arc::clone(&self.info.node);
+        let node = Arc::clone(&self.services);
         match self.altered_name(&set.name, set.if_exists).await? {
-            (name, true) => node.set_schema(&self.schema_statement(source), &name, set).await,
+            (name, true) => {
+                node.schema.set_schema(&self.schema_statement(source), &name, set).await
+            }
             (name, false) => Ok(skipped(&name, false)),
         }
     }
@@ -340,18 +351,19 @@ impl Session {
         drop: &ast::DropIndex,
         source: Source<'_>,
     ) -> Result<Vec<String>> {
-        let (node, mut notices) = (Arc::clone(&self.info.node), Vec::new());
+        let (node, mut notices) = (Arc::clone(&self.services), Vec::new());
         for written in &drop.names {
             let index = written.index.as_ref().unwrap_or(written.table.last()).as_str();
             match self.indexed_table(written).await? {
                 Some(table) => notices.extend(
-                    node.drop_index(
-                        &self.schema_statement(source),
-                        &table,
-                        ElementName::Index(index),
-                        drop,
-                    )
-                    .await?,
+                    node.schema
+                        .drop_index(
+                            &self.schema_statement(source),
+                            &table,
+                            ElementName::Index(index),
+                            drop,
+                        )
+                        .await?,
                 ),
                 None if drop.if_exists => {
                     notices.push(format!("index \"{index}\" does not exist, skipping"))
@@ -391,7 +403,7 @@ impl Session {
         add: &ast::AddPrimaryKey,
         source: Source<'_>,
     ) -> Result<Vec<String>> {
-        let node = Arc::clone(&self.info.node);
+        let node = Arc::clone(&self.services);
         let (name, exists) = self.altered_name(&add.table, add.if_exists).await?;
         if !exists {
             return Ok(skipped(&name, exists));
@@ -399,7 +411,7 @@ impl Session {
         let catalog = self.begin_statement().await?.data();
         let statement = self.schema_statement(source);
         let new_key = |table: &TableDesc| with_primary_key(statement.info, &catalog, table, add);
-        node.rewrite_table(&statement, &name, &new_key, None).await
+        node.schema.rewrite_table(&statement, &name, &new_key, None).await
     }
 
     async fn repartition(
@@ -407,19 +419,20 @@ impl Session {
         alter: &ast::Repartition,
         source: Source<'_>,
     ) -> Result<Vec<String>> {
-        let node = Arc::clone(&self.info.node);
+        let node = Arc::clone(&self.services);
         // Holding the snapshot would make the schema change wait for this very statement.
         let catalog = self.begin_statement().await?.data();
         let (name, exists) = self.altered_name(&alter.of.table, alter.if_exists).await?;
         if !exists {
             return Ok(skipped(&name, exists));
         }
-        let (placement, statement) = (node.placement().await?, self.schema_statement(source));
+        let (placement, statement) =
+            (node.schema.placement().await?, self.schema_statement(source));
         let new_key = |table: &TableDesc| {
             alter.of.index.iter().try_for_each(|index| table.check_index(&index.value))?;
             apply_partitioning(statement.info, &catalog, table, alter.partition_by.as_ref())
         };
-        node.rewrite_table(&statement, &name, &new_key, Some(&placement)).await
+        node.schema.rewrite_table(&statement, &name, &new_key, Some(&placement)).await
     }
 
     /// Runs ANALYZE. It is not part of the open transaction.
@@ -428,8 +441,8 @@ impl Session {
         names: &[ast::ObjectName],
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
-        let node = Arc::clone(&self.info.node);
-        if !node.has_version(Version::INDEXES).await? {
+        let node = Arc::clone(&self.services);
+        if !node.runtime.has_version(Version::INDEXES).await? {
             return Ok(with_notices(
                 "ANALYZE",
                 vec![format!("ANALYZE has no effect before cluster version {}", Version::INDEXES)],
@@ -451,7 +464,7 @@ impl Session {
             tables.extend(own);
         }
         for table in tables {
-            node.analyze_table(table, cancel).await?;
+            node.schema.analyze_table(table, cancel).await?;
         }
         Ok(tagged("ANALYZE"))
     }

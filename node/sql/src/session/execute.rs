@@ -270,7 +270,7 @@ impl Session {
         *self.info.effects.published.lock() = None;
         if let Some((job, token)) = self.running_job.take() {
             // If this fails, the claim expires and the job is finished instead.
-            drop(Box::pin(self.info.node.abandon_job(job, token)).await);
+            drop(Box::pin(self.info.node.jobs.abandon_job(job, token)).await);
         }
         let Some(open) = &mut self.txn else {
             return self.info.effects.locks.end_transaction().await;

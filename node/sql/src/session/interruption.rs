@@ -36,7 +36,7 @@ impl Session {
     async fn undo_change(&mut self) -> bool {
         let (node, published) = (&self.info.node, self.info.effects.published.lock().take());
         if let Some((job, token)) = self.running_job.take() {
-            match node.abandon_job(job, token).await {
+            match node.jobs.abandon_job(job, token).await {
                 Ok(Some(fails)) => return fails,
                 Ok(None) => {}
                 // The claim expires, and another node finishes the job.
@@ -47,7 +47,7 @@ impl Session {
             None => true,
             Some(PublishedChange::Final) => false,
             Some(PublishedChange::Truncation { tables, version }) => {
-                node.undo_truncation(&tables, version).await.unwrap_or(false)
+                self.services.schema.undo_truncation(&tables, version).await.unwrap_or(false)
             }
         }
     }

@@ -18,15 +18,19 @@ impl Session {
         if rights.allows(need) {
             return Ok(());
         }
-        let Some((job, _)) = node.read_job(id).await? else { return Ok(()) };
+        let Some((job, _)) = node.jobs.read_job(id).await? else { return Ok(()) };
         if !rights.acts_as(&job.user, job.user_id) {
             return rights.check(&[need]);
         }
         match job.kind() {
             _ if matches!(command, JobCommand::Cancel) || job.is_finished() => Ok(()),
             JobKind::SchemaChange => rights.check(&[Need::Owner(Object::Relation(job.table))]),
-            JobKind::Backup => Box::pin(node.authorize_backup_job(id, rights)).await,
-            JobKind::Restore => Box::pin(node.authorize_restore_job(id, rights)).await,
+            JobKind::Backup => {
+                Box::pin(self.services.backups.authorize_backup_job(id, rights)).await
+            }
+            JobKind::Restore => {
+                Box::pin(self.services.backups.authorize_restore_job(id, rights)).await
+            }
             JobKind::Deletion | JobKind::Migration => rights.check(&[need]),
         }
     }
@@ -76,7 +80,7 @@ impl Session {
             let event = self.audit_event("control_job", &format!("{verb} JOB {id}"));
             event.with("JobID", id.to_string()).log(&self.info.node);
             self.info.effects.mark_published();
-            self.info.node.control_job(*id, control.command).await?;
+            self.info.node.jobs.control_job(*id, control.command).await?;
         }
         Ok(ExecResult { tag: format!("{verb} JOBS {}", ids.len()), ..ExecResult::default() })
     }

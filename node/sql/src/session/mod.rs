@@ -88,10 +88,11 @@ use crate::func::version_text;
 use crate::node::SqlNode;
 use crate::plan::{PlanSettings, UnnamedStatement};
 use crate::statement_stats::StatsScope;
-use crate::tables::{CatalogNames, SYSTEM_TABLES};
+use crate::tables::CatalogNames;
 
 /// A client's session.
 pub struct Session {
+    services: Arc<SqlNode>,
     info: SessionInfo,
     /// The session's entry in the node's registry.
     registration: SessionGuard,
@@ -139,7 +140,8 @@ pub struct Session {
 
 impl Session {
     /// Creates a session. The database need not exist until it is used.
-    pub fn new(node: Arc<SqlNode>, args: SessionArgs) -> Result<Self> {
+    pub fn new(services: Arc<SqlNode>, args: SessionArgs) -> Result<Self> {
+        let node = Arc::clone(&services.runtime);
         let mut vars = Vars::default();
         vars.set_fixed("session_authorization", args.user.clone());
         vars.set_fixed("session_user", args.user.clone());
@@ -166,9 +168,10 @@ impl Session {
                 env,
                 node,
                 memory: registration.memory(),
-                tables: &SYSTEM_TABLES,
+                tables: Arc::clone(&services) as _,
                 effects: Arc::default(),
             },
+            services,
             registration,
             stats: None,
             write_flag: WriteFlag::default(),

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::exec::{Cursor, RowBatch};
 use crate::memory::{Account, row_memory, spill_allowance};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 use crate::temp::{RunReader, RunWriter};
 
 /// An open result, shared between its handle and its transaction. `None` once the transaction has
@@ -36,7 +36,7 @@ impl SharedResult {
 pub(super) struct OpenResult {
     /// The running query, or `None` once all rows are buffered.
     cursor: Option<Cursor>,
-    node: Arc<SqlNode>,
+    node: Arc<NodeRuntime>,
     held: VecDeque<RowBatch>,
     held_bytes: usize,
     /// The buffered rows that did not fit in memory, which follow `held`.
@@ -50,7 +50,7 @@ pub(super) struct OpenResult {
 }
 
 impl OpenResult {
-    pub(super) fn new(cursor: Cursor, node: &Arc<SqlNode>, memory: Account) -> Self {
+    pub(super) fn new(cursor: Cursor, node: &Arc<NodeRuntime>, memory: Account) -> Self {
         Self {
             cursor: Some(cursor),
             held: VecDeque::new(),

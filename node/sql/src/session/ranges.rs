@@ -19,10 +19,10 @@ use crate::analyze::constant;
 use crate::catalog::Access;
 use crate::context::Params;
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 use crate::plan::Column;
 use crate::ranges::admin::split_range;
 use crate::ranges::{load, pretty};
+use crate::runtime::NodeRuntime;
 use crate::tables::range_columns::{TableSpans, enforced_until, micros};
 use crate::tables::ranges::{split_key, table_of};
 
@@ -235,7 +235,7 @@ impl Session {
 }
 
 /// Fails if a split key is longer than any row's key can be.
-fn check_split_key(node: &SqlNode, object: &TableSpans, key: &Key) -> Result<()> {
+fn check_split_key(node: &NodeRuntime, object: &TableSpans, key: &Key) -> Result<()> {
     let most = node.limits.key_bytes;
     if key.len() <= most {
         return Ok(());

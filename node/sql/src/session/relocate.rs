@@ -20,9 +20,9 @@ use super::{CancelFlag, Session};
 use crate::analyze::constant;
 use crate::context::Params;
 use crate::kv::Batch;
-use crate::node::SqlNode;
 use crate::ranges::admin::{enqueue, rebalance_range};
 use crate::ranges::{load, pretty, status};
+use crate::runtime::NodeRuntime;
 use crate::tables::ranges::key_of;
 
 impl Session {
@@ -130,7 +130,7 @@ impl Session {
 }
 
 /// Transfers the lease of the range at `key` to a node. Returns the text for the `result` column.
-async fn transfer_lease(node: &SqlNode, key: Key, to_node: u32) -> Result<String> {
+async fn transfer_lease(node: &NodeRuntime, key: Key, to_node: u32) -> Result<String> {
     let mut batch = Batch::new();
     batch
         .push(request::Kind::TransferLease(kv::TransferLeaseRequest { key: key.clone(), to_node }));
@@ -148,7 +148,7 @@ async fn transfer_lease(node: &SqlNode, key: Key, to_node: u32) -> Result<String
 /// Moves a replica of the range at `key` between two nodes. Returns the text for the `result`
 /// column.
 async fn move_replica(
-    node: &SqlNode,
+    node: &NodeRuntime,
     key: &Key,
     (from_node, to_node): (u32, u32),
     cancel: &CancelFlag,

@@ -296,7 +296,7 @@ impl Session {
                 };
                 if let Some(table) = plan.tables.creating.filter(|table| created != Some(*table)) {
                     drop(snapshot);
-                    Box::pin(self.info.node.wait_for_creation(
+                    Box::pin(self.services.schema.wait_for_creation(
                         table,
                         self.registration.id(),
                         self.waiting_txn(),
@@ -304,7 +304,8 @@ impl Session {
                     .await?;
                     if let Some(open) = self.txn.as_mut().filter(|open| open.has_pins()) {
                         let node = &self.info.node;
-                        Box::pin(node.fence_parents(table, open.txn(&node.txns))).await?;
+                        Box::pin(self.services.schema.fence_parents(table, open.txn(&node.txns)))
+                            .await?;
                     }
                     created = Some(table);
                     continue;

@@ -98,16 +98,17 @@ impl Session {
         let is_same = |it: &Schedule| {
             create.if_not_exists && it.label == schedule.label && rights.is_member(it.owner)
         };
-        let exists = create.if_not_exists && node.schedules().await?.iter().any(is_same);
+        let exists =
+            create.if_not_exists && self.services.backups.schedules().await?.iter().any(is_same);
         let take_over =
             create.backup.options.has("take_over") || create.options.has("ignore_existing_backups");
         let notices = match exists {
             true => Vec::new(),
-            false => Box::pin(node.check_schedule(&schedule, take_over)).await?,
+            false => Box::pin(self.services.backups.check_schedule(&schedule, take_over)).await?,
         };
         let event = self.audit_event("create_schedule", &create.to_string());
         let event = event.with("ScheduleID", schedule.id.to_string());
-        if exists || !node.create_schedule(&schedule, &is_same, &event).await? {
+        if exists || !self.services.backups.create_schedule(&schedule, &is_same, &event).await? {
             let notice = format!("schedule \"{}\" already exists, skipping", schedule.label);
             return Ok(ExecResult { notices: vec![Notice::new(notice)], ..ExecResult::default() });
         }
@@ -118,7 +119,10 @@ impl Session {
     /// Builds the record of a schedule, and fails if its objects or its destination are invalid.
     async fn new_schedule(&self, create: &CreateSchedule, args: Arguments<'_>) -> Result<Schedule> {
         let (node, backup, options) = (&self.info.node, &create.backup, &create.options);
-        node.open_collection(&args.collection(&backup.collection, &backup.options).await?).await?;
+        self.services
+            .backups
+            .open_collection(&args.collection(&backup.collection, &backup.options).await?)
+            .await?;
         let catalog = self.info.pin_catalog().await?.data();
         let targets = Targets::new(&backup.targets, &self.info.env.path, &catalog)?;
         targets.check(&self.info.env.rights, &catalog)?;
@@ -175,7 +179,10 @@ impl Session {
         for id in &ids {
             let event = self.audit_event(kind, &statement.to_string());
             let event = event.with("ScheduleID", id.to_string());
-            self.info.node.control_schedule(*id, command, &self.info.env.rights, &event).await?;
+            self.services
+                .backups
+                .control_schedule(*id, command, &self.info.env.rights, &event)
+                .await?;
         }
         Ok(ExecResult {
             tag: format!("{} {}", statement.tag(), ids.len()),

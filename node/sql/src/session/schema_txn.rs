@@ -15,6 +15,7 @@ use super::variable_scope::ScopeEnd;
 use super::{CancelFlag, ExecResult, Notice, Session};
 use crate::analyze::check_early_needs;
 use crate::kv::retry_error;
+use crate::schema::TxnChanger;
 use crate::schema_txn::{Loan, LockWaitPolicy, SchemaTxn};
 
 /// Whether a statement acts on ranges, replicas or the cluster, which no rollback can undo.
@@ -205,7 +206,7 @@ impl Session {
             LockWaitPolicy { timeout: self.lock_timeout, nowait: false, cancel: cancel.clone() };
         let schema = self.lend_with(wait).await?;
         let written_tables = self.open_transaction()?.written_tables().collect();
-        schema.write_draft(written_tables).await?;
+        TxnChanger::of(&schema).write_draft(written_tables).await?;
         self.commit_kv(cancel).await?;
         // The transaction has committed, so a cancellation must no longer fail the statement.
         let flag = self.write_flag.clone();
@@ -213,7 +214,7 @@ impl Session {
         let open = self.open_transaction()?;
         open.schema = None;
         open.unpin();
-        schema.after_commit(started).await;
+        TxnChanger::of(&schema).after_commit(started).await;
         Ok(())
     }
 }

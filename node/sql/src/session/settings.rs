@@ -10,7 +10,7 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::{CancelFlag, ExecResult, literal_text, version};
 use crate::audit::AuditEvent;
-use crate::kv::{Batch, sql};
+use crate::kv::Batch;
 use crate::node::SqlNode;
 use crate::tables::settings::setting;
 
@@ -63,38 +63,16 @@ impl SqlNode {
         })?;
         if setting.kind == Kind::OptionalVersion {
             // The only canonical text that is no version is the empty one.
-            self.hold_version(text.and_then(|text| text.parse().ok()), event).await?;
+            self.upgrader.hold_version(text.and_then(|text| text.parse().ok()), event).await?;
         } else {
             let (key, mut batch) = (layout::setting_key(setting.name), Batch::new());
             match text {
                 None => batch.delete(key),
                 Some(text) => batch.put(key, text),
             }
-            self.send_audited(batch, event).await?;
+            self.runtime.send_audited(batch, event).await?;
         }
-        self.refresh_settings().await?;
+        self.runtime.refresh_settings().await?;
         Ok(())
-    }
-
-    /// Reloads the cluster settings; the server calls it several times a second. Returns the
-    /// problems with stored values, for the log.
-    pub async fn refresh_settings(&self) -> Result<Vec<String>> {
-        let mut batch = Batch::new();
-        let span = layout::setting_span();
-        batch.scan(&span, 0, 0, false);
-        let (mut reply, read_at) = sql(self.kv.send_timed(batch, None, None).await)?;
-        let rows = reply.page(0)?.all_rows()?;
-        let prefix = span.start.len();
-        let stored = rows.iter().filter_map(|row| {
-            let name = std::str::from_utf8(row.key.get(prefix..)?).ok()?;
-            Some((name, std::str::from_utf8(&row.value).ok()?))
-        });
-        // A slow poll must not undo the refresh that followed a change.
-        let mut loaded_at = self.settings_read_at.lock();
-        if read_at.is_some() && read_at < *loaded_at {
-            return Ok(Vec::new());
-        }
-        *loaded_at = read_at.max(*loaded_at);
-        Ok(self.settings.load(stored))
     }
 }

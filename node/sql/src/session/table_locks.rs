@@ -14,7 +14,7 @@ use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::user_table;
 use crate::catalog::acl::{DELETE, INSERT, SELECT, TRUNCATE, UPDATE};
 use crate::catalog::{Access, CatalogData, DescState, LockMode, SchemaLock, TableDesc, TableUse};
-use crate::schema::DeadlockCheck;
+use crate::schema::{DeadlockCheck, TxnChanger};
 use crate::schema_txn::LockWaitPolicy;
 
 impl Session {
@@ -73,7 +73,10 @@ impl Session {
             }
             // After the timeout, one more look finds a holder that has died.
             let timeout = round.clone().unwrap_or_default();
-            node.wait_for_release(own, std::slice::from_ref(&lock), timeout).await?;
+            self.services
+                .schema
+                .wait_for_release(own, std::slice::from_ref(&lock), timeout)
+                .await?;
         }
     }
 
@@ -198,6 +201,6 @@ impl Session {
         }
         self.info.node.require_version(Version::MIGRATIONS, "table locks").await?;
         let wait = LockWaitPolicy { timeout: self.lock_timeout, nowait, cancel: cancel.clone() };
-        self.lend_with(wait).await?.lock_table(table, mode).await
+        TxnChanger::of(&*self.lend_with(wait).await?).lock_table(table, mode).await
     }
 }

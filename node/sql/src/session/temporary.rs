@@ -58,7 +58,10 @@ impl Session {
         }
         if is_temporary && self.info.env.path.temporary.is_none() {
             self.may_have_temporary = true;
-            self.info.node.create_temporary_schema(&self.info, self.registration.id()).await?;
+            self.services
+                .schema
+                .create_temporary_schema(&self.info, self.registration.id())
+                .await?;
             self.begin_statement().await?;
         }
         Ok(())
@@ -83,7 +86,7 @@ impl Session {
         }
         if tables(OnCommit::Drop).next().is_some() {
             self.lend_txn(cancel).await?;
-            let dropped = self.info.node.drop_at_commit(&self.info, session).await;
+            let dropped = self.services.schema.drop_at_commit(&self.info, session).await;
             self.end_schema_change(dropped.map(|()| ExecResult::default()))?;
         }
         Ok(())
@@ -109,7 +112,9 @@ impl Session {
     /// Drops the temporary objects of a session that ends. After a failure the node does it later.
     pub(super) async fn drop_temporary(&mut self) {
         if std::mem::take(&mut self.may_have_temporary) {
-            drop(Box::pin(self.info.node.drop_temporary_schemas(self.registration.id())).await);
+            drop(
+                Box::pin(self.services.schema.drop_temporary_schemas(self.registration.id())).await,
+            );
         }
     }
 }

@@ -10,7 +10,7 @@ use futures::future::{BoxFuture, Either, select};
 
 use super::Session;
 use crate::activity::{CancelFlag, StatementGuard, WriteFlag};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 impl Session {
     /// Starts the clock of a statement whose client waits for rows.
@@ -103,7 +103,7 @@ pub(super) struct StatementClock {
     _listed: StatementGuard,
     /// The deadline in microseconds since the Unix epoch, and the error message for exceeding it.
     until: Option<(i64, &'static str)>,
-    node: Arc<SqlNode>,
+    node: Arc<NodeRuntime>,
 }
 
 impl fmt::Debug for StatementClock {

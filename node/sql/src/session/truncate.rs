@@ -112,10 +112,10 @@ impl Session {
                 let is_same = found.iter().map(|it| it.id).eq(tables.iter().map(|it| it.id));
                 Ok((is_same && !has_subzones(snapshot, &found)).then_some(found))
             };
-            if !node.truncate_tables(info, &unchanged, is_atomic).await? {
+            if !self.services.schema.truncate_tables(info, &unchanged, is_atomic).await? {
                 return Ok(None);
             }
-            node.delete_dropped_rows(started).await;
+            self.services.schema.delete_dropped_rows(started).await;
         }
         for sequence in tables
             .iter()
@@ -226,7 +226,10 @@ impl Session {
         let restarted = tables.iter().filter(|_| truncate.restart_identity);
         for sequence in restarted.flat_map(|it| catalog.owned_sequences(it)) {
             self.lend_txn(cancel).await?;
-            self.info.node.restart_sequence(&self.info, sequence, (sequence.start, false)).await?;
+            self.services
+                .schema
+                .restart_sequence(&self.info, sequence, (sequence.start, false))
+                .await?;
             self.info.effects.sequences.record_set(sequence.id, None);
         }
         self.open_transaction()?.reclaim_kv();

@@ -38,6 +38,7 @@ use crate::catalog::{CatalogData, SchemaLock, Snapshot, TablePin, TableUse};
 use crate::exec::DeferredChecks;
 use crate::expr::Vars;
 use crate::plan::Prepared;
+use crate::schema::TxnChanger;
 use crate::schema_txn::{SchemaTxn, Staged};
 
 /// The savepoint name of CockroachDB's client-side retry protocol.
@@ -333,7 +334,7 @@ impl OpenTxn {
         self.unpin();
         if let Some(schema) = schema {
             schema.state.lock().roll_back(Arc::default(), &schema.node);
-            Box::pin(schema.remove_released_locks()).await;
+            Box::pin(TxnChanger::of(&schema).remove_released_locks()).await;
         }
     }
 
@@ -460,7 +461,7 @@ impl OpenTxn {
         }
         self.savepoints.truncate(at + 1);
         if let Some(schema) = &self.schema {
-            Box::pin(schema.remove_released_locks()).await;
+            Box::pin(TxnChanger::of(schema).remove_released_locks()).await;
         }
         Ok(vars)
     }

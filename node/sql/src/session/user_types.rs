@@ -29,7 +29,7 @@ impl Session {
         statement: &TypeStatement,
         source: Source<'_>,
     ) -> Result<Vec<String>> {
-        let (node, had_txn) = (Arc::clone(&self.info.node), self.txn.is_some());
+        let (node, had_txn) = (Arc::clone(&self.services), self.txn.is_some());
         let columns = match statement {
             TypeStatement::Drop { names, behavior: DropBehavior::Cascade, .. } => {
                 Box::pin(self.lock_dependent_columns(names, source)).await?
@@ -46,9 +46,9 @@ impl Session {
             let drop = [AlterTableAction::DropColumn { name: column, if_exists, behavior }];
             let access = Access::DropOfType(ty);
             let statement = SchemaStatement { access, ..self.schema_statement(source) };
-            notices.extend(node.run_actions(&statement, &table, &drop).await?);
+            notices.extend(node.schema.run_actions(&statement, &table, &drop).await?);
         }
-        notices.extend(node.change_types(&self.info, statement).await?);
+        notices.extend(node.schema.change_types(&self.info, statement).await?);
         // After a rename of its schema, the name of a type finds another one, or none.
         for ty in types {
             if self.begin_statement().await?.enum_by_id(ty).is_some() {

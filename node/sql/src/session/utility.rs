@@ -139,11 +139,11 @@ impl Session {
                 Ok(result)
             }
             Statement::SetClusterSetting { name, value, pos } => {
-                let node = std::sync::Arc::clone(&self.info.node);
                 let value = value.as_ref().map(|it| self.bind_setting(it, params)).transpose()?;
                 let event = self.audit_event("set_cluster_setting", &statement.to_string());
                 self.info.effects.mark_published();
-                let set = super::settings::set(&node, name, value.as_ref(), event, cancel).await;
+                let set =
+                    super::settings::set(&self.services, name, value.as_ref(), event, cancel).await;
                 set.map_err(|error| error.with_position(pos.0))
             }
             Statement::Cancel(ids) => self.cancel(ids, params, cancel).await,
@@ -162,7 +162,7 @@ impl Session {
         loop {
             cancel.check()?;
             let snapshot = self.begin_statement().await?;
-            match show_rows(&self.info, show, params).await {
+            match show_rows(&self.services, &self.info, show, params).await {
                 Ok(rows) => {
                     let columns = crate::tables::show::show_columns(show)?;
                     return Ok(ExecResult {

@@ -30,14 +30,14 @@ pub(super) async fn set(
             Version::newest()
         )));
     }
-    node.request_version(Some(wanted), Some(event)).await?;
-    let started = node.clock.wall_nanos();
-    while let Some(waiting_for) = node.advance_finalization().await?.waiting_for {
+    node.upgrader.request_version(Some(wanted), Some(event)).await?;
+    let started = node.runtime.clock.wall_nanos();
+    while let Some(waiting_for) = node.upgrader.advance_finalization().await?.waiting_for {
         cancel.check().map_err(|error| {
             error.with_detail(format!("The finalization continues. It waits for {waiting_for}."))
         })?;
-        node.pause_job(started).await;
+        node.runtime.jobs.pause_job(started).await;
     }
-    node.refresh_settings().await?;
+    node.runtime.refresh_settings().await?;
     Ok(ExecResult { tag: "SET CLUSTER SETTING".to_owned(), ..ExecResult::default() })
 }

@@ -86,7 +86,7 @@ impl Session {
             }
         };
         let node = Arc::clone(&self.info.node);
-        let topology = node.topology().await?;
+        let topology = self.services.schema.topology().await?;
         let event = self.audit_event("set_zone_config", &configure.to_string());
         let types = params.values.iter().zip(params.types);
         let values: Vec<_> =
@@ -94,7 +94,8 @@ impl Session {
         let event = event.with("PlaceholderValues", values.join(", "));
         let author = ZoneAuthor::User(&self.info.env.user);
         self.info.effects.mark_published();
-        let known = node.configure_zone(&object, &change, author, Some(&event)).await?;
+        let known =
+            self.services.schema.configure_zone(&object, &change, author, Some(&event)).await?;
         let tag = format!("CONFIGURE ZONE {}", u8::from(known));
         let shortage = node.catalog().latest().and_then(|catalog| {
             let whole = catalog.zones.effective(&object.nearest_configured(&catalog).path());

@@ -13,7 +13,7 @@ use crdb_value::{Datum, Interval, Result, Row, SqlType as S};
 use super::jobs;
 use super::virtual_table::{int, text};
 use crate::backup::{
-    Arguments, OnFailure, Schedule, backup_error, check_connection_name, nameable_bounds,
+    Arguments, Backups, OnFailure, Schedule, backup_error, check_connection_name, nameable_bounds,
     undefined_connection,
 };
 use crate::catalog::{DescState, Descriptor};
@@ -102,13 +102,14 @@ pub(crate) fn time(nanos: u64) -> Datum {
 }
 
 pub(super) async fn rows(
+    backups: &Backups,
     info: &SessionInfo,
     show: &ShowBackup,
     params: Params<'_>,
 ) -> Result<Vec<Row>> {
-    let (node, arguments) = (&info.node, Arguments { info, params });
+    let arguments = Arguments { backups, info, params };
     let open = async |uris, options: &BackupOptions| {
-        node.open_collection(&arguments.collection(uris, options).await?).await
+        backups.open_collection(&arguments.collection(uris, options).await?).await
     };
     match show {
         ShowBackup::Chains(uris) => {
@@ -116,28 +117,30 @@ pub(super) async fn rows(
             Ok(names.map_err(backup_error)?.into_iter().map(|name| vec![text(name)]).collect())
         }
         ShowBackup::Times(uris, options) => {
-            let timeline = node.backup_timeline(&open(uris, options).await?, None).await?;
-            Ok(time_rows(&timeline, node.limits.backup_objects_listed))
+            let timeline = backups.backup_timeline(&open(uris, options).await?, None).await?;
+            Ok(time_rows(&timeline, info.node.limits.backup_objects_listed))
         }
         ShowBackup::Contents { files, chain, collection, options } => {
             let collection = arguments.collection(collection, options).await?;
             let (name, checks) = (arguments.chain(chain)?, options.has("check_files"));
-            let repository = node.open_collection(&collection).await?;
+            let repository = backups.open_collection(&collection).await?;
             let (chain, mut state) = match Box::pin(inspect(&repository, name, checks)).await {
                 Ok(found) => found,
-                Err(error) => return Err(Box::pin(node.with_times_hint(&repository, error)).await),
+                Err(error) => {
+                    return Err(Box::pin(backups.with_times_hint(&repository, error)).await);
+                }
             };
             if checks {
                 let all = chain.backups().iter().flat_map(|it| &it.files).collect();
-                if let Err(error) = Box::pin(node.verify_backup_files(&collection, all)).await {
-                    return Err(Box::pin(node.explain_damage(&collection, error)).await);
+                if let Err(error) = Box::pin(backups.verify_backup_files(&collection, all)).await {
+                    return Err(Box::pin(backups.explain_damage(&collection, error)).await);
                 }
                 // The check has removed the marks of repaired files.
                 state = repository.inspect(chain.name()).await.map_err(backup_error)?;
             }
             let mut problem = state.unreadable.as_ref().map(ToString::to_string);
             if problem.is_none() {
-                match Box::pin(node.check_end_not_lost(&repository, &chain, state.end())).await {
+                match Box::pin(backups.check_end_not_lost(&repository, &chain, state.end())).await {
                     Err(error) if !checks => problem = Some(error.message.clone()),
                     outcome => outcome?,
                 }
@@ -152,7 +155,7 @@ pub(super) async fn rows(
             Ok(rows)
         }
         ShowBackup::Connections(name) => {
-            let mut all = node.connections().await?;
+            let mut all = backups.connections().await?;
             all.retain(|it| it.is_usable_by(&info.env.rights));
             if let Some(name) = name.as_ref().map(|it| arguments.text(it)).transpose()? {
                 check_connection_name(&name)?;
@@ -162,12 +165,16 @@ pub(super) async fn rows(
             let rows = all.into_iter().map(|it| [it.name, redact_uri(&it.uri), "STORAGE".into()]);
             Ok(rows.map(|row| row.map(text).into()).collect())
         }
-        ShowBackup::Schedules(id) => {
-            Ok(schedules(info, *id).await?.into_iter().map(|it| schedule_row(info, it)).collect())
-        }
+        ShowBackup::Schedules(id) => Ok(schedules(backups, info, *id)
+            .await?
+            .into_iter()
+            .map(|it| schedule_row(info, it))
+            .collect()),
         ShowBackup::ScheduleJobs(id) => {
             let mut rows = Vec::new();
-            for job in schedules(info, Some(*id)).await?.into_iter().flat_map(|it| it.state.jobs) {
+            for job in
+                schedules(backups, info, Some(*id)).await?.into_iter().flat_map(|it| it.state.jobs)
+            {
                 rows.extend(jobs::rows(info, Some(job)).await?);
             }
             Ok(rows)
@@ -383,8 +390,12 @@ fn names<'a>(
 }
 
 /// Lists one schedule, or all that the user may see.
-async fn schedules(info: &SessionInfo, id: Option<i64>) -> Result<Vec<Schedule>> {
-    let (rights, mut all) = (&info.env.rights, info.node.schedules().await?);
+async fn schedules(
+    backups: &Backups,
+    info: &SessionInfo,
+    id: Option<i64>,
+) -> Result<Vec<Schedule>> {
+    let (rights, mut all) = (&info.env.rights, backups.schedules().await?);
     all.retain(|it| id.is_none_or(|id| id == it.id));
     all.retain(|it| rights.has_system(SystemPrivilege::ViewJob) || rights.is_member(it.owner));
     Ok(all)
@@ -431,8 +442,8 @@ fn schedule_row(info: &SessionInfo, schedule: Schedule) -> Row {
 }
 
 /// Returns the rows of `crdb_internal.external_connection_grants`.
-pub(super) async fn connection_grants(info: &SessionInfo) -> Result<Vec<Row>> {
-    let (connections, catalog) = (info.node.connections().await?, info.pin_catalog().await?);
+pub(super) async fn connection_grants(backups: &Backups, info: &SessionInfo) -> Result<Vec<Row>> {
+    let (connections, catalog) = (backups.connections().await?, info.pin_catalog().await?);
     let grants = connections.iter().flat_map(|it| it.users.iter().map(move |id| (&it.name, *id)));
     let row = |(name, id): (&String, _)| {
         Some(vec![text(name.as_str()), text(catalog.roles.by_id(id)?.name.as_str())])

@@ -8,7 +8,7 @@ use crdb_zoneconfig::split_zone_id;
 use futures::FutureExt as _;
 
 use super::virtual_table::{Rows, VirtualTable, int, text};
-use crate::context::SessionInfo;
+use crate::schema::SchemaChanger;
 
 pub(super) const OF_SYSTEM: &[VirtualTable] = &[
     VirtualTable {
@@ -28,7 +28,7 @@ pub(super) const OF_SYSTEM: &[VirtualTable] = &[
             ("ranges_to_go", S::Int8),
             ("unsatisfiable", S::Text),
         ],
-        rows: Rows::Fetched(|info| rows(info, stats).boxed()),
+        rows: Rows::Reported(|node, _| rows(&node.schema, stats).boxed()),
     },
     VirtualTable {
         schema: SYSTEM,
@@ -44,7 +44,7 @@ pub(super) const OF_SYSTEM: &[VirtualTable] = &[
             ("range_ids", S::Array(&S::Int8)),
             ("explanation", S::Text),
         ],
-        rows: Rows::Fetched(|info| rows(info, constraint_stats).boxed()),
+        rows: Rows::Reported(|node, _| rows(&node.schema, constraint_stats).boxed()),
     },
     VirtualTable {
         schema: SYSTEM,
@@ -57,7 +57,7 @@ pub(super) const OF_SYSTEM: &[VirtualTable] = &[
             ("locality", S::Text),
             ("at_risk_ranges", S::Int8),
         ],
-        rows: Rows::Fetched(|info| rows(info, critical_localities).boxed()),
+        rows: Rows::Reported(|node, _| rows(&node.schema, critical_localities).boxed()),
     },
 ];
 
@@ -76,7 +76,7 @@ pub(super) const OF_CRDB_INTERNAL: &[VirtualTable] = &[
             ("summary", S::Text),
             ("method", S::Text),
         ],
-        rows: Rows::Fetched(|info| rows(info, residency).boxed()),
+        rows: Rows::Reported(|node, _| rows(&node.schema, residency).boxed()),
     },
     VirtualTable {
         schema: CRDB_INTERNAL,
@@ -95,14 +95,14 @@ pub(super) const OF_CRDB_INTERNAL: &[VirtualTable] = &[
             ("range_ids", S::Array(&S::Int8)),
             ("detail", S::Text),
         ],
-        rows: Rows::Fetched(|info| rows(info, history).boxed()),
+        rows: Rows::Reported(|node, _| rows(&node.schema, history).boxed()),
     },
 ];
 
 /// Returns the rows that `of` builds for each zone, prefixed by the columns that identify the zone.
-async fn rows(info: &SessionInfo, of: fn(ZoneConformance) -> Vec<Row>) -> Result<Vec<Row>> {
+async fn rows(schema: &SchemaChanger, of: fn(ZoneConformance) -> Vec<Row>) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
-    for (_, zone) in info.node.conformance(&[]).await?.zones {
+    for (_, zone) in schema.conformance(&[]).await?.zones {
         let (id, subzone) = split_zone_id(zone.zone_id);
         let name = [int(id), int(subzone), text(zone.name.as_str())];
         rows.extend(of(zone).into_iter().map(|row| name.iter().cloned().chain(row).collect()));

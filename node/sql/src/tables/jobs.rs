@@ -27,7 +27,7 @@ pub(super) const COLUMNS: [(&str, S); 13] = [
 
 /// Returns the row of one job, or those of all that the user may see, oldest first.
 pub(super) async fn rows(info: &SessionInfo, id: Option<i64>) -> Result<Vec<Row>> {
-    let (rights, mut jobs) = (&info.env.rights, info.node.jobs(id).await?);
+    let (rights, mut jobs) = (&info.env.rights, info.node.jobs.jobs(id).await?);
     let sees_all = rights.has_system(SystemPrivilege::ViewJob);
     jobs.retain(|job| sees_all || rights.acts_as(&job.user, job.user_id));
     Ok(jobs.into_iter().map(|job| row(job.redacted(rights))).collect())
@@ -61,10 +61,10 @@ pub(super) fn notes(messages: impl IntoIterator<Item = String>) -> Datum {
 impl SqlNode {
     /// Lists one job or all, without the errors that `user` may not see.
     pub async fn jobs_for(&self, user: &str, id: Option<i64>) -> Result<Vec<JobInfo>> {
-        let rights = match self.catalog().latest() {
+        let rights = match self.runtime.catalog().latest() {
             Some(catalog) => Identity::new(Some(&catalog), user, true).rights(&catalog, NO_ROLE),
             None => Rights::default(),
         };
-        Ok(self.jobs(id).await?.into_iter().map(|job| job.redacted(&rights)).collect())
+        Ok(self.runtime.jobs.jobs(id).await?.into_iter().map(|job| job.redacted(&rights)).collect())
     }
 }

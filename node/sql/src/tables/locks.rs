@@ -16,8 +16,8 @@ use super::virtual_table::{int, text};
 use crate::catalog::CatalogData;
 use crate::context::SessionInfo;
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 use crate::ranges::{RangeInfo, load, pretty};
+use crate::runtime::NodeRuntime;
 
 /// The columns of `cluster_locks`.
 pub(crate) const COLUMNS: [(&str, S); 16] = [
@@ -116,7 +116,7 @@ fn wait_row(catalog: &CatalogData, lock: &LockInfo, waiter: &kv::LockWaiter) -> 
 }
 
 /// Lists the locks of a range page by page, so the result is not a consistent snapshot.
-async fn locks_of(node: &SqlNode, range: &RangeInfo) -> Result<Vec<LockInfo>> {
+async fn locks_of(node: &NodeRuntime, range: &RangeInfo) -> Result<Vec<LockInfo>> {
     let mut out = Vec::new();
     let mut start = range.start().clone();
     let mut max_locks = node.limits.locks_per_request;

@@ -46,15 +46,42 @@ mod views;
 mod virtual_table;
 pub(crate) mod zones;
 
+use crdb_sqlfront::ast::Show;
+use crdb_value::Result;
 use futures::FutureExt as _;
 pub(crate) use names::CatalogNames;
 
-use crate::context::SystemTables;
+use crate::catalog::VirtualDesc;
+use crate::context::{FetchedRows, KeyValues, Params, SessionInfo, SystemSchema, SystemTables};
+use crate::node::SqlNode;
+use crate::plan::Column;
 
-/// The callbacks that sessions pass down to the analyzer and the executor.
-pub(crate) static SYSTEM_TABLES: SystemTables = SystemTables {
-    find: registry::describe,
-    rows: registry::rows,
-    show_columns: show::show_columns,
-    show_rows: |info, show, params| show::show_rows(info, show, params).boxed(),
-};
+impl SystemSchema for SqlNode {
+    fn find(&self, database: &str, schema: Option<&str>, name: &str) -> Option<VirtualDesc> {
+        registry::describe(database, schema, name)
+    }
+
+    fn show_columns(&self, show: &Show) -> Result<Vec<Column>> {
+        show::show_columns(show)
+    }
+}
+
+impl SystemTables for SqlNode {
+    fn rows<'a>(
+        &'a self,
+        info: &'a SessionInfo,
+        table: &'a VirtualDesc,
+        keys: &'a [KeyValues],
+    ) -> FetchedRows<'a> {
+        registry::rows(self, info, table, keys)
+    }
+
+    fn show_rows<'a>(
+        &'a self,
+        info: &'a SessionInfo,
+        show: &'a Show,
+        params: Params<'a>,
+    ) -> FetchedRows<'a> {
+        show::show_rows(self, info, show, params).boxed()
+    }
+}

@@ -9,6 +9,7 @@ use crdb_value::{Datum, Result, Row, SqlType as S};
 use crate::catalog::partition::Partition;
 use crate::catalog::{CatalogData, TableDesc, ZoneObject};
 use crate::context::SessionInfo;
+use crate::schema::SchemaChanger;
 use crate::tables::ranges::objects;
 
 /// The columns of SHOW PARTITIONS.
@@ -59,8 +60,8 @@ pub(super) fn rows(
 }
 
 /// The rows of SHOW REGIONS FROM CLUSTER.
-pub(super) async fn region_rows(info: &SessionInfo) -> Result<Vec<Row>> {
-    let topology = info.node.topology().await?;
+pub(super) async fn region_rows(schema: &SchemaChanger) -> Result<Vec<Row>> {
+    let topology = schema.topology().await?;
     let rows = topology.regions().into_iter().map(|(region, zones)| {
         let zones = zones.into_iter().map(Datum::text).collect();
         vec![Datum::text(region), Datum::array(S::Text, zones)]

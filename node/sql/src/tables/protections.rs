@@ -5,7 +5,7 @@ use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
 use super::virtual_table::text;
-use crate::backup::{OwnerKind, Protection};
+use crate::backup::{Backups, OwnerKind, Protection};
 use crate::catalog::Need;
 use crate::context::SessionInfo;
 
@@ -17,9 +17,9 @@ pub(super) const COLUMNS: [(&str, S); 5] = [
     ("spans", S::Text),
 ];
 
-pub(super) async fn rows(info: &SessionInfo) -> Result<Vec<Row>> {
+pub(super) async fn rows(backups: &Backups, info: &SessionInfo) -> Result<Vec<Row>> {
     info.env.rights.check(&[Need::system(SystemPrivilege::ViewJob)])?;
-    Ok(info.node.list_protections().await?.iter().map(row).collect())
+    Ok(backups.list_protections().await?.iter().map(row).collect())
 }
 
 fn row(protection: &Protection) -> Row {

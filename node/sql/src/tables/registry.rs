@@ -10,6 +10,7 @@ use super::{
 };
 use crate::catalog::{VirtualDesc, undefined_table};
 use crate::context::{FetchedRows, KeyValues, SessionInfo};
+use crate::node::SqlNode;
 
 /// Lists the virtual tables that every database has.
 pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
@@ -60,6 +61,7 @@ pub(super) fn describe(database: &str, schema: Option<&str>, name: &str) -> Opti
 }
 
 pub(super) fn rows<'a>(
+    node: &'a SqlNode,
     info: &'a SessionInfo,
     desc: &'a VirtualDesc,
     keys: &'a [KeyValues],
@@ -85,6 +87,7 @@ pub(super) fn rows<'a>(
                 let listing = listing()?;
                 rows(&listing).await
             }
+            Rows::Reported(rows) => rows(node, &info).await,
             Rows::Fetched(rows) => rows(&info).await,
         }?;
         if desc.has_tableoid() {

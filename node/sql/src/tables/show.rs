@@ -15,6 +15,7 @@ use super::{
 use crate::analyze::{display_name, show_needs, user_relation, user_table};
 use crate::catalog::{Access, CatalogData, Object, SchemaRef, TableDesc};
 use crate::context::{Params, SessionInfo};
+use crate::node::SqlNode;
 use crate::plan::Column;
 use crate::tables::ranges::{ranges_columns, ranges_rows, row_columns};
 
@@ -135,6 +136,7 @@ fn unavailable(show: &ast::Show) -> SqlError {
 
 /// The rows of a SHOW.
 pub(crate) async fn show_rows(
+    node: &SqlNode,
     info: &SessionInfo,
     show: &ast::Show,
     params: Params<'_>,
@@ -160,9 +162,9 @@ pub(crate) async fn show_rows(
         ast::Show::DatabasePartitions(name) => {
             partitions::rows(info, &catalog, &ast::RangesTarget::Database(name.clone()))
         }
-        ast::Show::Backup(show) => backups::rows(info, show, params).boxed().await,
+        ast::Show::Backup(show) => backups::rows(&node.backups, info, show, params).boxed().await,
         ast::Show::Jobs(id) => jobs::rows(info, *id).await,
-        ast::Show::Regions => partitions::region_rows(info).await,
+        ast::Show::Regions => partitions::region_rows(&node.schema).await,
         ast::Show::Locality => {
             let own = crate::ranges::localities(&info.node).await?.remove(&info.node.node_id.get());
             Ok(vec![vec![text(own.unwrap_or_default())]])

@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 
 use crate::catalog::{CatalogData, SequenceDesc, TableDesc};
 use crate::context::SessionInfo;
+use crate::node::SqlNode;
 
 /// A table whose rows are computed.
 pub(crate) struct VirtualTable {
@@ -28,6 +29,8 @@ pub(crate) enum Rows {
     Listed(Keys, fn(&Listing<'_>) -> Vec<Row>),
     /// Like `Listed`, with values that are fetched from ranges.
     ListedAndFetched(Keys, for<'a> fn(&'a Listing<'a>) -> BoxFuture<'a, Result<Vec<Row>>>),
+    /// Reported by the services for schema changes or backups.
+    Reported(for<'a> fn(&'a SqlNode, &'a SessionInfo) -> BoxFuture<'a, Result<Vec<Row>>>),
     /// Fetched from ranges or other nodes.
     Fetched(for<'a> fn(&'a SessionInfo) -> BoxFuture<'a, Result<Vec<Row>>>),
 }

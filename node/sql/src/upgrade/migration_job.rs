@@ -1,14 +1,24 @@
-//! The job that runs the [`Migration`](crate::Migration) of a cluster version.
+//! The job that runs the [`Migration`](super::Migration) of a cluster version.
 
 use crdb_kv::SendError;
 use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
+use futures::future::BoxFuture;
 
-use crate::jobs::{ClaimedJob, JobKind, JobRecord, JobWrite};
+use super::Upgrader;
+use crate::jobs::{ClaimedJob, JobKind, JobRecord, JobRunner, JobWrite};
 use crate::kv::{Batch, to_sql_error};
-use crate::node::SqlNode;
 
-impl SqlNode {
+/// The runner of migrations.
+pub(crate) struct MigrationRunner<'a>(pub(crate) &'a Upgrader);
+
+impl JobRunner for MigrationRunner<'_> {
+    fn step<'a>(&'a self, job: &'a mut ClaimedJob<'_>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.0.run_migration(job))
+    }
+}
+
+impl Upgrader {
     /// Creates the job of the migration of `version`, if there is one, for any node to adopt.
     /// Describes the job until it has finished.
     pub(super) async fn start_migration(&self, version: Version) -> Result<Option<String>> {
@@ -16,16 +26,16 @@ impl SqlNode {
         // Every node derives the same id, so there is one job.
         let id = version.bits().cast_signed();
         let waiting_for = Some(format!("job {id}, the migration of version {version}"));
-        if let Some((job, _)) = self.read_job(id).await? {
+        if let Some((job, _)) = self.node.jobs.read_job(id).await? {
             return Ok(waiting_for.filter(|_| !job.is_finished()));
         }
         let description = format!("upgrade to version {version}: {}", migration.description());
-        let now = self.clock.wall_nanos();
+        let now = self.node.clock.wall_nanos();
         let job =
             JobWrite::create(&JobRecord::new(id, JobKind::Migration, description, "node", now));
         let mut batch = Batch::new();
         batch.conditional_put(job.key, job.value, job.expected);
-        match self.kv.send(batch, None, None).await {
+        match self.node.kv.send(batch, None, None).await {
             Ok(_) | Err(SendError::ConditionFailed { .. }) => Ok(waiting_for),
             Err(error) => Err(to_sql_error(error)),
         }

@@ -19,18 +19,22 @@
 //!    older binary since the check. One that starts later is refused by its peers, and exits.
 //! 5. The versions in the stores of any two nodes are at most one step apart.
 
+mod migration;
 mod migration_job;
 mod state;
+mod upgrader;
 
 use crdb_keys::layout;
 use crdb_kv::SendError;
 use crdb_settings::{PRESERVE_DOWNGRADE_OPTION, Version};
 use crdb_value::{Result, SqlState};
+pub use migration::Migration;
+pub(crate) use migration_job::MigrationRunner;
+pub use upgrader::Upgrader;
 
 use self::state::{HOLD_SETTING, Phase, UpgradeState, report_key};
 use crate::audit::AuditEvent;
 use crate::kv::{Batch, retry_error, sql, to_sql_error};
-use crate::node::SqlNode;
 
 /// The progress of a finalization.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +45,7 @@ pub struct Finalization {
     pub waiting_for: Option<String>,
 }
 
-impl SqlNode {
+impl Upgrader {
     /// Starts a finalization up to the newest version that all running nodes support, unless one
     /// is under way, and takes the steps that need no waiting. Fails with 55000 if the cluster is
     /// held or a node is down.
@@ -53,8 +57,8 @@ impl SqlNode {
     /// Like [`Self::finalize_upgrade`], but does not read the cluster's state if this node already
     /// knows that there is nothing to start.
     pub async fn finalize_automatically(&self) -> Result<()> {
-        if self.settings.get(crdb_settings::CLUSTER_VERSION) >= Version::newest()
-            || self.settings.get(PRESERVE_DOWNGRADE_OPTION).is_some()
+        if self.node.settings.get(crdb_settings::CLUSTER_VERSION) >= Version::newest()
+            || self.node.settings.get(PRESERVE_DOWNGRADE_OPTION).is_some()
         {
             return Ok(());
         }
@@ -64,14 +68,14 @@ impl SqlNode {
     /// Records that this node's store has `version`, and that the node writes its formats.
     pub async fn report_version(&self, version: Version) -> Result<()> {
         let mut batch = Batch::new();
-        batch.put(report_key(self.node_id), version.to_string());
-        sql(self.kv.send(batch, None, None).await).map(drop)
+        batch.put(report_key(self.node.node_id), version.to_string());
+        sql(self.node.kv.send(batch, None, None).await).map(drop)
     }
 
     /// Takes the steps of a finalization that need no waiting, if one is under way.
     pub async fn advance_finalization(&self) -> Result<Finalization> {
         loop {
-            let state = UpgradeState::read(self).await?;
+            let state = UpgradeState::read(&self.node).await?;
             let Phase::Finalizing(target) = state.phase else {
                 return Ok(Finalization { target: state.active, waiting_for: None });
             };
@@ -90,7 +94,7 @@ impl SqlNode {
                     return Ok(Finalization { target, waiting_for });
                 }
             };
-            match self.kv.send(batch, None, None).await {
+            match self.node.kv.send(batch, None, None).await {
                 // Another node may have taken the step.
                 Ok(_) | Err(SendError::ConditionFailed { .. }) => {}
                 Err(error) => return Err(to_sql_error(error)),
@@ -136,9 +140,9 @@ impl SqlNode {
         event: Option<&AuditEvent>,
         plan: impl Fn(&UpgradeState) -> Result<Option<Batch>>,
     ) -> Result<()> {
-        for _ in 0..self.limits.schema_change_tries {
-            let Some(batch) = plan(&UpgradeState::read(self).await?)? else { return Ok(()) };
-            match self.send_audited(batch, event).await {
+        for _ in 0..self.node.limits.schema_change_tries {
+            let Some(batch) = plan(&UpgradeState::read(&self.node).await?)? else { return Ok(()) };
+            match self.node.send_audited(batch, event).await {
                 Err(error) if error.code == SqlState::SERIALIZATION_FAILURE => {}
                 outcome => return outcome,
             }

@@ -13,7 +13,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use prost::Message as _;
 
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
 pub(super) const HOLD_SETTING: &str = "cluster.preserve_downgrade_option";
 const REPORTS: &str = "version/";
@@ -71,7 +71,7 @@ fn parse(text: &[u8], what: &str) -> Result<Version> {
 }
 
 impl UpgradeState {
-    pub(super) async fn read(node: &SqlNode) -> Result<Self> {
+    pub(super) async fn read(node: &NodeRuntime) -> Result<Self> {
         let mut batch = Batch::new();
         batch.get(layout::setting_key("version"));
         batch.get(phase_key());

@@ -137,7 +137,7 @@ fn a_name_without_a_role_has_all_rights_only_without_authentication() {
 #[test]
 fn a_password_is_stored_as_a_verifier_and_shown_nowhere() {
     let (cluster, mut root) = cluster();
-    let login = |user| cluster.nodes[1].login(user);
+    let login = |user| cluster.nodes[1].schema.login(user);
     let matches =
         |user, password| login(user).unwrap().verifier.is_some_and(|it| it.matches(password));
     must(&mut root, "ALTER USER alice PASSWORD 'hunter2' VALID UNTIL '1970-01-02 00:00:00+00'");
@@ -174,8 +174,8 @@ fn sessions_jobs_locks_and_keys_are_shown_only_to_those_who_may_see_them() {
     assert!(lists.iter().all(|list| must(&mut bob, list).is_empty()));
     assert!(must(&mut bob, "SELECT * FROM crdb_internal.cluster_locks").is_empty());
     must(&mut admin, "GRANT SYSTEM VIEWACTIVITY, VIEWJOB, VIEWCLUSTERMETADATA, CANCELQUERY TO bob");
-    assert!(cluster.nodes[1].has_system_privilege("bob", SystemPrivilege::ViewJob));
-    assert!(!cluster.nodes[1].has_system_privilege("bob", SystemPrivilege::ControlJob));
+    assert!(cluster.nodes[1].schema.has_system_privilege("bob", SystemPrivilege::ViewJob));
+    assert!(!cluster.nodes[1].schema.has_system_privilege("bob", SystemPrivilege::ControlJob));
     assert!(lists.iter().all(|list| !must(&mut bob, list).is_empty()));
     for keys in [
         "SELECT start_pretty FROM crdb_internal.ranges_no_leases",
@@ -233,7 +233,7 @@ fn the_record_of_a_managed_user_changes_only_with_a_call_that_succeeds() {
             managed_record: record.map(str::to_owned),
             ..ApplyUserRequest::default()
         };
-        let applied = block_on(cluster.nodes[0].apply_user(&request, &actor));
+        let applied = block_on(cluster.nodes[0].schema.apply_user(&request, &actor));
         applied.map(|it| it.managed_record.unwrap()).map_err(|error| error.code.0)
     };
     assert_eq!(apply("me", false, None).unwrap(), "");
@@ -268,7 +268,7 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
         ..ApplyUserRequest::default()
     };
     let apply = |request: &ApplyUserRequest, by| {
-        let applied = block_on(node.apply_user(request, &actor(by)));
+        let applied = block_on(node.schema.apply_user(request, &actor(by)));
         applied.map(|it| (it.changed, it.missing.len())).map_err(|error| error.code.0)
     };
     assert_eq!(["bob", "dropped"].map(|it| apply(&request, it)), [Err("42501"); 2]);
@@ -284,20 +284,20 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
     assert_eq!(apply(&misspelled, "root"), Ok((true, 2)));
     misspelled.revokes[0].privileges.clear();
     assert_eq!(apply(&misspelled, "root"), Err("22023"));
-    assert!(block_on(node.apply_user(&request, &actor("root"))).is_ok_and(|it| !it.changed));
+    assert!(block_on(node.schema.apply_user(&request, &actor("root"))).is_ok_and(|it| !it.changed));
     assert_eq!(code(&mut user, "INSERT INTO later VALUES (1)"), "42501");
     let other =
         |name: &str, adopt| ApplyUserRequest { name: name.to_owned(), adopt, ..request.clone() };
     assert_eq!(apply(&other("bob", false), "root"), Err("42710"));
     must(&mut root, "ALTER USER bob VALID UNTIL '2020-01-01'");
     assert_eq!(apply(&other("bob", true), "root"), Ok((true, 2)));
-    assert_eq!(node.login("bob").unwrap().valid_until, None);
+    assert_eq!(node.schema.login("bob").unwrap().valid_until, None);
     assert_eq!(apply(&other("root", true), "root"), Err("42939"));
 
     let database = |owner: &str| {
         let (name, dialect) = ("my db".to_owned(), "postgresql".to_owned());
         let request = ApplyDatabaseRequest { name, owner: owner.to_owned(), dialect };
-        let applied = block_on(node.apply_database(&request, &actor("root"))).unwrap();
+        let applied = block_on(node.schema.apply_database(&request, &actor("root"))).unwrap();
         (applied.changed, applied.owner_missing)
     };
     assert_eq!(["absent", name, name].map(database), [(true, true), (true, false), (false, false)]);
@@ -307,7 +307,7 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
 
     let drop_user = |by: &str| {
         let request = DropUserRequest { name: name.to_owned(), managed_by: by.to_owned() };
-        let dropped = block_on(node.drop_user(&request, &actor("root")));
+        let dropped = block_on(node.schema.drop_user(&request, &actor("root")));
         dropped.map(|it| it.changed).map_err(|error| error.code.0)
     };
     assert_eq!(["you", "me"].map(drop_user), [Ok(false), Err("2BP01")]);
@@ -315,7 +315,7 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
     request.grants = std::mem::take(&mut request.revokes);
     assert_eq!(apply(&request, "root"), Ok((true, 2)));
     assert_eq!(["me", "me"].map(drop_user), [Ok(true), Ok(false)]);
-    assert!(cluster.nodes[1].login(name).is_none());
+    assert!(cluster.nodes[1].schema.login(name).is_none());
 }
 
 /// Changes the privileges of the managed user `u`.
@@ -330,8 +330,15 @@ fn manage(cluster: &Cluster, grants: Vec<Grant>, revokes: Vec<Grant>) {
         revokes,
         ..Default::default()
     };
-    block_on(cluster.nodes.first().expect("a node").apply_user(&request, &Actor { user, address }))
-        .expect("the call succeeds");
+    block_on(
+        cluster
+            .nodes
+            .first()
+            .expect("a node")
+            .schema
+            .apply_user(&request, &Actor { user, address }),
+    )
+    .expect("the call succeeds");
 }
 
 /// Returns a grant on the table `t`, or on what contains it.
@@ -353,7 +360,7 @@ fn the_event_of_a_managed_user_tells_its_creation_and_each_change_of_password() 
             (Some(verifier.to_owned()), Vec::from_iter(roles.map(str::to_owned)));
         let request =
             ApplyUserRequest { name, managed_by, verifier, grant_roles, ..Default::default() };
-        block_on(cluster.nodes[0].apply_user(&request, &Actor { user, address })).unwrap();
+        block_on(cluster.nodes[0].schema.apply_user(&request, &Actor { user, address })).unwrap();
     }
     let events = must(&mut root, "SELECT info FROM system.eventlog WHERE info LIKE '%apply_user%'");
     let count = |text| events.iter().filter(|it| it.contains(text)).count();

@@ -223,11 +223,13 @@ fn another_node_finishes_the_change_of_a_dead_one() {
         block_on(cluster.heartbeat());
         block_on(rows(&mut session, "UPDATE t SET id = id + 100 WHERE tag = 3"));
         let node = &cluster.nodes[1];
-        while let Some(id) = block_on(node.adoptable_jobs()).unwrap().first() {
+        while let Some(id) = block_on(node.runtime.jobs.adoptable_jobs()).unwrap().first() {
             block_on(node.adopt_job(*id)).unwrap();
         }
-        let is_begun =
-            block_on(node.jobs(None)).unwrap().iter().any(|it| it.kind == "SCHEMA CHANGE");
+        let is_begun = block_on(node.runtime.jobs.jobs(None))
+            .unwrap()
+            .iter()
+            .any(|it| it.kind == "SCHEMA CHANGE");
         let count = match is_begun {
             true => "SELECT count(DISTINCT c) FROM t WHERE v = 'v1'",
             false => "SELECT count(old) FROM t WHERE v = 1",

@@ -19,8 +19,8 @@ fn poll(cluster: &Arc<Cluster>) {
     block_on(cluster.heartbeat());
     let polls = cluster.nodes.iter().map(|node| {
         async move {
-            for task in node.poll_schedules().await.unwrap() {
-                drop(node.run_schedule_task(task).await);
+            for task in node.backups.poll_schedules().await.unwrap() {
+                drop(node.backups.run_schedule_task(task).await);
             }
         }
         .boxed()
@@ -30,7 +30,7 @@ fn poll(cluster: &Arc<Cluster>) {
 
 fn run_jobs(cluster: &Arc<Cluster>) {
     block_on(async {
-        for id in cluster.nodes[0].adoptable_jobs().await.unwrap() {
+        for id in cluster.nodes[0].runtime.jobs.adoptable_jobs().await.unwrap() {
             cluster.nodes[0].adopt_job(id).await.unwrap();
         }
     });
@@ -83,7 +83,7 @@ fn each_run_starts_once_although_its_node_dies() {
     let rest = "RECURRING '@hourly' FULL BACKUP '@yearly' WITH SCHEDULE OPTIONS first_run = 'now'";
     create(session, "memory://once", rest);
     // The node stores the run, and never creates the job.
-    assert_eq!(block_on(cluster.nodes[1].poll_schedules()).unwrap().len(), 1);
+    assert_eq!(block_on(cluster.nodes[1].backups.poll_schedules()).unwrap().len(), 1);
     settle(&cluster, Duration::ZERO);
     assert!(statuses(session).is_empty());
     settle(&cluster, Duration::from_secs(10));
@@ -123,7 +123,7 @@ fn retention_deletes_only_the_schedules_own_old_chains() {
     let left = query(session, "SHOW BACKUPS IN 'memory://kept'");
     assert_eq!(left, [chains[0].clone(), chains[3].clone()]);
     assert_eq!(query(session, STATE), ["ACTIVE failed: database \"shop\" does not exist"]);
-    let health = block_on(cluster.nodes[1].backup_health()).unwrap();
+    let health = block_on(cluster.nodes[1].backups.backup_health()).unwrap();
     assert_eq!((health.failing_schedules, health.status.failures), (1, 4));
     assert_eq!(health.stalest_schedule_nanos, Some(health.status.last_success_nanos));
 }
@@ -135,7 +135,7 @@ fn a_run_outlasts_an_outage_at_its_start() {
     create(session, "memory://away", "RECURRING '@yearly' WITH SCHEDULE OPTIONS first_run = 'now'");
     let files = DESTINATIONS.with(|it| it.memory("away")).unwrap();
     let health = || {
-        let health = block_on(cluster.nodes[0].backup_health()).unwrap();
+        let health = block_on(cluster.nodes[0].backups.backup_health()).unwrap();
         (health.failing_schedules, health.status.failures)
     };
     files.set_available(false);
@@ -157,7 +157,7 @@ fn damage_shows_until_its_chain_is_dropped_and_the_next_run_begins_a_new_one() {
     let chain = query(session, "SHOW BACKUPS IN 'memory://hurt'").concat();
     let files = DESTINATIONS.with(|it| it.memory("hurt")).unwrap();
     files.remove(&files.files().pop().unwrap());
-    let failing = || block_on(cluster.nodes[0].backup_health()).unwrap().failing_schedules;
+    let failing = || block_on(cluster.nodes[0].backups.backup_health()).unwrap().failing_schedules;
     let shown = "SELECT state LIKE 'not restorable: % is missing', restorable_until = last_success,
         notices LIKE 'this is a full backup%' FROM [SHOW SCHEDULES]";
     settle(&cluster, HOUR / 6);
@@ -315,14 +315,14 @@ fn a_recovery_pauses_schedules_once_and_fails_their_running_backups() {
     create(session, "memory://lost", "RECURRING '@hourly' WITH SCHEDULE OPTIONS first_run = 'now'");
     poll(&cluster);
     let epoch = cluster.local.clock().wall_nanos();
-    block_on(cluster.nodes[0].fence_backups(epoch)).unwrap();
+    block_on(cluster.nodes[0].backups.fence_backups(epoch)).unwrap();
     settle(&cluster, HOUR);
     assert_eq!(statuses(session), ["failed"]);
     assert!(query(session, STATE)[0].starts_with("PAUSED failed: paused by a recovery"));
     let earlier = format!("BACKUP INTO 'memory://lost' AS OF SYSTEM TIME {}", epoch - 1);
     assert!(block_on(run(session, &earlier)).unwrap_err().message.contains("may lack writes"));
     query(session, "RESUME SCHEDULES SELECT id FROM [SHOW SCHEDULES]");
-    block_on(cluster.nodes[0].fence_backups(epoch)).unwrap();
+    block_on(cluster.nodes[0].backups.fence_backups(epoch)).unwrap();
     settle(&cluster, Duration::ZERO);
     assert_eq!(query(session, STATE), ["ACTIVE NULL"]);
 }
@@ -382,7 +382,7 @@ fn a_backup_is_canceled_at_its_deadline() {
     assert_eq!(statuses(session), ["canceled"]);
     let state = "ACTIVE failed: the backup did not finish before its deadline";
     assert_eq!(query(session, STATE), [state]);
-    assert_eq!(block_on(cluster.nodes[0].backup_health()).unwrap().status.failures, 1);
+    assert_eq!(block_on(cluster.nodes[0].backups.backup_health()).unwrap().status.failures, 1);
 }
 
 #[test]
@@ -463,7 +463,7 @@ fn a_backup_by_hand_that_does_not_start_counts_as_failed() {
     let cluster = Cluster::new(1).upgraded();
     let backup = "BACKUP INTO LATEST IN 'memory://empty'";
     block_on(crate::harness::run(&mut cluster.session(0), backup)).unwrap_err();
-    assert_eq!(block_on(cluster.nodes[0].backup_health()).unwrap().status.failures, 1);
+    assert_eq!(block_on(cluster.nodes[0].backups.backup_health()).unwrap().status.failures, 1);
 }
 
 #[test]
@@ -491,9 +491,9 @@ fn a_run_that_outlives_its_schedule_leaves_no_protection() {
     let cluster = Cluster::new(1).upgraded();
     let (session, node) = (&mut cluster.session(0), &cluster.nodes[0]);
     create(session, "memory://gone", "RECURRING '@hourly' WITH SCHEDULE OPTIONS first_run = 'now'");
-    let task = block_on(node.poll_schedules()).unwrap().remove(0);
+    let task = block_on(node.backups.poll_schedules()).unwrap().remove(0);
     query(session, "DROP SCHEDULES SELECT id FROM [SHOW SCHEDULES]");
-    drop(block_on(node.run_schedule_task(task)));
+    drop(block_on(node.backups.run_schedule_task(task)));
     run_jobs(&cluster);
     assert_eq!(query(session, "SHOW BACKUPS IN 'memory://gone'").len(), 1);
     assert_eq!(query(session, "SELECT count(*) FROM crdb_internal.protected_timestamps"), ["0"]);

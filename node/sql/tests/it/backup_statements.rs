@@ -178,7 +178,7 @@ fn canceling_the_statement_cancels_its_job() {
     block_on(rows(other, cancel));
     block_on(async {
         assert_eq!(backup.await.unwrap_err().code.0, "57014");
-        for id in cluster.nodes[0].adoptable_jobs().await.unwrap() {
+        for id in cluster.nodes[0].runtime.jobs.adoptable_jobs().await.unwrap() {
             cluster.nodes[0].adopt_job(id).await.unwrap();
         }
         assert_eq!(rows(other, status).await, ["canceled"]);

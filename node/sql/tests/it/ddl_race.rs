@@ -244,16 +244,16 @@ fn another_node_finishes_the_truncate_of_a_dead_gateway() {
     // Stop the TRUNCATE of gateway 0 after its first step.
     let mut session = cluster.session(0);
     let mut truncate = Box::pin(run(&mut session, "TRUNCATE t"));
-    let before = cluster.nodes[1].catalog().version();
+    let before = cluster.nodes[1].runtime.catalog().version();
     let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
     for _ in 0..1000 {
         assert!(truncate.as_mut().poll(&mut cx).is_pending(), "the truncate ended too soon");
-        block_on(cluster.nodes[1].catalog().adopt_latest()).unwrap();
-        if cluster.nodes[1].catalog().version() > before {
+        block_on(cluster.nodes[1].runtime.catalog().adopt_latest()).unwrap();
+        if cluster.nodes[1].runtime.catalog().version() > before {
             break;
         }
     }
-    assert!(cluster.nodes[1].catalog().version() > before);
+    assert!(cluster.nodes[1].runtime.catalog().version() > before);
     drop(truncate);
     drop(session);
     cluster.down[0].store(true, Ordering::Relaxed);
@@ -261,13 +261,13 @@ fn another_node_finishes_the_truncate_of_a_dead_gateway() {
     cluster.advance(Duration::from_secs(40));
     block_on(async {
         cluster.heartbeat().await;
-        cluster.nodes[1].maintain_catalog().await.unwrap();
+        cluster.nodes[1].schema.maintain_catalog().await.unwrap();
         let mut other = cluster.session(1);
         assert!(run(&mut other, "SELECT id FROM t").await.unwrap().rows.is_empty());
         run(&mut other, "INSERT INTO t VALUES (2)").await.unwrap();
         cluster.advance(Duration::from_secs(40));
         cluster.heartbeat().await;
-        cluster.nodes[1].maintain_catalog().await.unwrap();
+        cluster.nodes[1].schema.maintain_catalog().await.unwrap();
         assert_eq!(ids(&run(&mut other, "SELECT id FROM t").await.unwrap().rows), [2]);
     });
 }
@@ -342,7 +342,7 @@ fn a_schema_change_timeout_names_the_slow_node() {
         let mut session = cluster.session(0);
         run(&mut session, "CREATE TABLE t (id INT PRIMARY KEY)").await.unwrap();
         // A statement of gateway 1 keeps the old version in use.
-        let pinned = cluster.nodes[1].catalog().pin().await.unwrap();
+        let pinned = cluster.nodes[1].runtime.catalog().pin().await.unwrap();
         let error = run(&mut session, "DROP TABLE t").await.unwrap_err();
         assert_eq!(error.code, SqlState::LOCK_NOT_AVAILABLE);
         assert!(error.message.contains("n2"), "{}", error.message);
@@ -352,7 +352,7 @@ fn a_schema_change_timeout_names_the_slow_node() {
         cluster.heartbeat().await;
         cluster.advance(Duration::from_secs(3));
         cluster.heartbeat().await;
-        cluster.nodes[1].maintain_catalog().await.unwrap();
+        cluster.nodes[1].schema.maintain_catalog().await.unwrap();
         run(&mut session, "CREATE TABLE t (id INT PRIMARY KEY)").await.unwrap();
     });
 }
@@ -412,10 +412,10 @@ fn a_catalog_read_is_repeated_if_a_new_lease_begins_meanwhile() {
     block_on(async {
         run(&mut cluster.session(0), "CREATE TABLE t (id INT PRIMARY KEY)").await.unwrap();
         let node = &cluster.nodes[1];
-        let mut read = std::pin::pin!(node.catalog().adopt_latest());
+        let mut read = std::pin::pin!(node.runtime.catalog().adopt_latest());
         assert!(futures::poll!(&mut read).is_pending());
-        node.set_liveness_expiration(crdb_keys::Timestamp::MAX);
+        node.runtime.set_liveness_expiration(crdb_keys::Timestamp::MAX);
         assert_eq!(read.await, Ok(true));
-        assert_eq!(node.catalog().version(), cluster.nodes[0].catalog().version());
+        assert_eq!(node.runtime.catalog().version(), cluster.nodes[0].runtime.catalog().version());
     });
 }

@@ -25,7 +25,7 @@ fn begin(cluster: &Cluster, gateway: usize, script: &str) -> Session {
 
 /// Runs an online change, which must succeed, until all gateways know its first step.
 fn start_change<'a>(cluster: &Cluster, sql: &'a str) -> BoxFuture<'a, ()> {
-    let version = || cluster.nodes.first().unwrap().catalog().version();
+    let version = || cluster.nodes.first().unwrap().runtime.catalog().version();
     let (mut session, before) = (cluster.session(0), version());
     let mut change = async move { drop(rows(&mut session, sql).await) }.boxed();
     while version() == before {

@@ -178,11 +178,11 @@ impl SqlPeers for Peers {
     }
 
     fn sessions(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<SqlSession>, String>> {
-        self.call_peer(node, SqlNode::sessions).boxed()
+        self.call_peer(node, |it| it.runtime.sessions()).boxed()
     }
 
     fn cancel(&self, node: NodeId, target: CancelTarget) -> BoxFuture<'_, Result<bool, String>> {
-        self.call_peer(node, move |sql| sql.cancel(target)).boxed()
+        self.call_peer(node, move |sql| sql.runtime.cancel(target)).boxed()
     }
 
     fn cancel_backend(
@@ -217,7 +217,8 @@ impl SqlPeers for Peers {
         // These nodes have no stores of their own. The first reports the locks of the shared one.
         let cluster = self.cluster.upgrade().filter(|_| query.lock_waits && at(node) == 0);
         let locks = cluster.map(|it| it.local.store().contended_locks(Default::default()));
-        let statements = move |sql: &SqlNode| query.statements.then(|| sql.statement_stats());
+        let statements =
+            move |sql: &SqlNode| query.statements.then(|| sql.runtime.statement_stats());
         let inspect = move |sql: &SqlNode| Inspection {
             statements: statements(sql).unwrap_or_default(),
             locks: locks.clone().unwrap_or_default(),
@@ -235,6 +236,7 @@ impl SqlPeers for Peers {
             self.call_peer(node, |_| ()).await?;
             let cluster = self.cluster.upgrade().ok_or("the test is over")?;
             cluster.nodes[at(node)]
+                .runtime
                 .catalog()
                 .users(&query)
                 .await
@@ -247,7 +249,7 @@ impl SqlPeers for Peers {
         async move {
             self.call_peer(node, |_| ()).await?;
             let cluster = self.cluster.upgrade().ok_or("the test is over")?;
-            let response = cluster.nodes[at(node)].serve_task(task).await;
+            let response = cluster.nodes[at(node)].backups.serve_task(task).await;
             // A worker that has gone down meanwhile has done the work, but cannot say so.
             self.call_peer(node, |_| response.clone()).await
         }
@@ -378,7 +380,7 @@ impl Cluster {
         let nodes: Vec<_> = (1..=gateways)
             .zip(&txns)
             .map(|(id, txns)| {
-                SqlNode::new(SqlNodeConfig {
+                let sql_config = SqlNodeConfig {
                     node_id: NodeId(id),
                     cluster_id: format!("00000000-0000-4000-8000-{number:012}"),
                     txns: txns.clone(),
@@ -391,12 +393,12 @@ impl Cluster {
                     temp_bytes,
                     limits,
                     settings: Arc::default(),
-                    destinations: destinations.clone(),
                     audit_log: audit_log.clone(),
-                })
+                };
+                SqlNode::new(sql_config, destinations.clone())
             })
             .collect();
-        local.store().install_scan_interpreter(nodes[0].scan_interpreter());
+        local.store().install_scan_interpreter(nodes[0].runtime.scan_interpreter());
         let down = (0..gateways).map(|_| AtomicBool::new(false)).collect();
         let cluster = Arc::new(Self {
             nodes,
@@ -411,7 +413,7 @@ impl Cluster {
         timer.0.set(Arc::downgrade(&cluster)).expect("the timer is set once");
         for node in 1..=gateways {
             let peers = Peers { own: NodeId(node), cluster: Arc::downgrade(&cluster) };
-            cluster.nodes[at(NodeId(node))].connect_peers(Arc::new(peers));
+            cluster.nodes[at(NodeId(node))].runtime.connect_peers(Arc::new(peers));
         }
         block_on(cluster.heartbeat());
         cluster
@@ -429,17 +431,17 @@ impl Cluster {
             return;
         }
         let node = &self.nodes[at];
-        node.catalog().adopt_latest().await.expect("the catalog can be read");
+        node.runtime.catalog().adopt_latest().await.expect("the catalog can be read");
         let validity = u64::try_from(VALIDITY.as_nanos()).expect("the validity fits in u64");
         let record = LivenessRecord {
             node: NodeId(u32::try_from(at + 1).expect("the node id fits")),
             epoch: 1,
             expiration: self.clock.now().add_nanos(validity),
-            min_catalog_version_in_use: node.catalog().min_version_in_use(),
+            min_catalog_version_in_use: node.runtime.catalog().min_version_in_use(),
             ..LivenessRecord::default()
         };
         put(&self.local, layout::liveness_key(record.node), record.encode());
-        node.set_liveness_expiration(record.expiration);
+        node.runtime.set_liveness_expiration(record.expiration);
     }
 
     /// Registers one node in each of `regions`, and sets the cluster to the newest version.
@@ -453,7 +455,7 @@ impl Cluster {
         let version = Version::NEWEST.to_string();
         put(&self.local, layout::setting_key("version"), version.into());
         for node in &self.nodes {
-            block_on(node.refresh_settings()).expect("the settings can be read");
+            block_on(node.runtime.refresh_settings()).expect("the settings can be read");
         }
     }
 

@@ -21,7 +21,7 @@ fn cluster() -> Arc<Cluster> {
 fn final_state(cluster: &Cluster) -> Vec<String> {
     cluster.advance(Duration::from_secs(30));
     block_on(cluster.heartbeat());
-    block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
+    block_on(cluster.nodes.last().unwrap().schema.maintain_catalog()).unwrap();
     let mut session = cluster.session(1);
     let queries = [
         "SELECT relname FROM pg_class WHERE relname IN ('t', 'u', 'i', 'j') ORDER BY 1",

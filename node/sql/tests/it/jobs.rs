@@ -32,20 +32,20 @@ fn cluster() -> Arc<Cluster> {
 }
 
 fn job(cluster: &Cluster) -> JobInfo {
-    let jobs = block_on(cluster.nodes[1].jobs(None)).unwrap();
+    let jobs = block_on(cluster.nodes[1].runtime.jobs.jobs(None)).unwrap();
     jobs.into_iter().rfind(|job| job.kind == "SCHEMA CHANGE").unwrap()
 }
 
 fn adopt_all(cluster: &Cluster, gateway: usize) {
     let node = &cluster.nodes[gateway];
-    while let Some(id) = block_on(node.adoptable_jobs()).unwrap().first() {
+    while let Some(id) = block_on(node.runtime.jobs.adoptable_jobs()).unwrap().first() {
         block_on(node.adopt_job(*id)).unwrap();
     }
 }
 
 /// Counts the keys of `t` outside its first primary index.
 fn entries(cluster: &Cluster) -> usize {
-    let catalog = cluster.nodes[1].catalog().latest().unwrap();
+    let catalog = cluster.nodes[1].runtime.catalog().latest().unwrap();
     let table = catalog.relation_id(catalog.database("defaultdb").unwrap().id, "t").unwrap();
     let scan = kv::ScanRequest {
         start: layout::index_span(table, 1).end,
@@ -83,7 +83,7 @@ fn run_until<'a>(
         assert!(poll_for(&mut build, 5).is_none(), "the build has ended");
         cluster.advance(Duration::from_millis(50));
         block_on(cluster.heartbeat());
-        let jobs = block_on(cluster.nodes[1].jobs(None)).unwrap();
+        let jobs = block_on(cluster.nodes[1].runtime.jobs.jobs(None)).unwrap();
         if jobs.iter().any(|job| !job.is_finished && job.fraction_completed > fraction) {
             return build;
         }
@@ -158,7 +158,7 @@ fn another_node_resumes_from_the_checkpoint_of_a_dead_one() {
     cluster.down[0].store(true, Ordering::SeqCst);
     let before = job(&cluster);
     assert_eq!((before.status, before.node_id), ("running", Some(1)));
-    assert!(block_on(cluster.nodes[1].adoptable_jobs()).unwrap().is_empty());
+    assert!(block_on(cluster.nodes[1].runtime.jobs.adoptable_jobs()).unwrap().is_empty());
     cluster.advance(Duration::from_secs(11));
     block_on(cluster.heartbeat());
     let begun = cluster.txns[1].counts().begun;
@@ -198,7 +198,7 @@ fn a_recovery_reverts_a_running_or_paused_job_but_not_a_later_one() {
             block_on(rows(&mut cluster.session(1), &format!("PAUSE JOB {}", job(&cluster).id)));
         }
         block_on(node.revert_schema_changes(1)).unwrap();
-        block_on(node.fence_backups(1)).unwrap();
+        block_on(node.backups.fence_backups(1)).unwrap();
         assert!(block_on(interrupted).unwrap_err().message.contains("loss of quorum"));
         adopt_all(&cluster, 1);
         assert_eq!((job(&cluster).status, entries(&cluster)), ("failed", 0));
@@ -264,7 +264,7 @@ fn statistics_are_refreshed_after_many_changes() {
     let cluster = cluster();
     let mut session = cluster.session(0);
     let estimate = |session: &mut Session| {
-        block_on(cluster.nodes[0].refresh_statistics()).unwrap();
+        block_on(cluster.nodes[0].schema.refresh_statistics()).unwrap();
         let plan = block_on(rows(session, "EXPLAIN SELECT * FROM t"));
         plan.iter()
             .find_map(|line| line.trim().strip_prefix("estimated row count: ").map(str::to_owned))

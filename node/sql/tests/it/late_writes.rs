@@ -89,7 +89,7 @@ impl Fixture {
             Cluster::with_sender(2, |local| Arc::new(SlowSender(local, Arc::clone(&link))));
         put(&cluster.local, layout::setting_key("version"), version.to_string().into());
         for node in &cluster.nodes {
-            block_on(node.refresh_settings()).unwrap();
+            block_on(node.runtime.refresh_settings()).unwrap();
         }
         let fixture = Self { cluster, link };
         fixture.sql(
@@ -224,7 +224,7 @@ fn each_table_of_a_transaction_has_its_own_version() {
 fn a_node_that_has_not_learned_of_the_upgrade_raises_the_fence() {
     let fixture = Fixture::new(Version::SCALE);
     put(&fixture.cluster.local, layout::setting_key("version"), Version::V0_2.to_string().into());
-    block_on(fixture.cluster.nodes.first().unwrap().refresh_settings()).unwrap();
+    block_on(fixture.cluster.nodes.first().unwrap().runtime.refresh_settings()).unwrap();
     let late = fixture.lose(Fault::LateOnePhase, INSERT);
     fixture.sql(INDEX);
     assert_eq!(fixture.deliver(&late), "fenced");
@@ -236,7 +236,7 @@ fn a_restarted_gateway_keeps_the_version_of_its_predecessor() {
     let clock = fixture.cluster.local.clock();
     let expiration = clock.now().add_nanos(5_000_000_000);
     let record = LivenessRecord { node: NodeId(1), expiration, ..LivenessRecord::default() };
-    fixture.cluster.nodes.first().unwrap().catalog().inherit_versions(&record);
+    fixture.cluster.nodes.first().unwrap().runtime.catalog().inherit_versions(&record);
     fixture.sql(INDEX);
     assert!(clock.now() > expiration.add_nanos(crdb_keys::nanos(clock.max_offset())));
 }

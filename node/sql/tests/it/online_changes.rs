@@ -135,7 +135,7 @@ fn race(seed: u64, changes: &[&str], bug: Option<PlantedSqlBug>) -> Result<usize
         Cluster::of_seed(GATEWAYS, seed)
     };
     let cluster = cluster.upgraded();
-    bug.into_iter().for_each(|bug| cluster.nodes.iter().for_each(|node| node.plant(bug)));
+    bug.into_iter().for_each(|bug| cluster.nodes.iter().for_each(|node| node.runtime.plant(bug)));
     block_on(rows(&mut cluster.session(0), SET_UP));
     let (flags, mut rng) = (<[AtomicBool; 2]>::default(), StdRng::seed_from_u64(seed));
     let [stop, pause] = &flags;
@@ -191,7 +191,8 @@ fn assert_is_found(bug: PlantedSqlBug, word: &str) {
 fn leaves_an_entry(bug: Option<PlantedSqlBug>) -> bool {
     for polls in 1.. {
         let cluster = Cluster::new(2).upgraded();
-        bug.into_iter().for_each(|bug| cluster.nodes.iter().for_each(|node| node.plant(bug)));
+        bug.into_iter()
+            .for_each(|bug| cluster.nodes.iter().for_each(|node| node.runtime.plant(bug)));
         let [mut builder, mut ahead, mut behind] = [0, 0, 1].map(|at| cluster.session(at));
         block_on(rows(&mut ahead, "CREATE TABLE t (id INT PRIMARY KEY, k INT)"));
         let mut create = run(&mut builder, "CREATE INDEX i ON t (k)").boxed();

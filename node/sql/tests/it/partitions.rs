@@ -35,7 +35,7 @@ fn session(cluster: &Cluster, create: &str) -> Session {
 }
 
 fn catalog(cluster: &Cluster) -> Arc<CatalogData> {
-    cluster.nodes.first().unwrap().catalog().latest().unwrap()
+    cluster.nodes.first().unwrap().runtime.catalog().latest().unwrap()
 }
 
 fn random_statement(rng: &mut StdRng, key: &str) -> String {

@@ -37,7 +37,7 @@ fn new_columns_indexes_and_counters_inherit_nothing_from_lost_ones() {
     let record = VersionRecord::decode(&stored.unwrap().value).unwrap();
     put(&cluster.local, key, record.skipping_to(version, record.next_id + 1000).encode());
     for _ in 0..2 {
-        block_on(cluster.nodes.first().unwrap().skip_lost_ids(version)).unwrap();
+        block_on(cluster.nodes.first().unwrap().schema.skip_lost_ids(version)).unwrap();
     }
 
     sql("ALTER TABLE a ADD discount INT NOT NULL DEFAULT 0");

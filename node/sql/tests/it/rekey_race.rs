@@ -109,7 +109,7 @@ fn a_copy_that_was_abandoned_leaves_the_table_as_it_was() {
         cluster.advance(Duration::from_secs(40));
         block_on(async {
             cluster.heartbeat().await;
-            cluster.nodes[1].maintain_catalog().await.unwrap();
+            cluster.nodes[1].schema.maintain_catalog().await.unwrap();
             let expected: Vec<i64> = (1..=1300).collect();
             assert_eq!(sorted(&cluster, 1).await.unwrap(), expected, "after {steps} steps");
             let mut session = cluster.session(1);
@@ -125,7 +125,7 @@ fn a_copy_that_was_abandoned_leaves_the_table_as_it_was() {
             assert_eq!(sorted(&cluster, 1).await.unwrap(), expected, "after {steps} steps");
             cluster.advance(Duration::from_secs(40));
             cluster.heartbeat().await;
-            cluster.nodes[1].maintain_catalog().await.unwrap();
+            cluster.nodes[1].schema.maintain_catalog().await.unwrap();
             assert_eq!(sorted(&cluster, 1).await.unwrap(), expected, "after {steps} steps");
         });
     }

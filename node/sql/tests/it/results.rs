@@ -99,7 +99,7 @@ fn a_result_larger_than_memory_is_streamed() {
         let (mut rows, mut rest) = begin(&mut session, "SELECT k, v, s FROM t");
         let mut most = 0;
         while let Some(next) = fetch_more(&mut session, &mut rest).unwrap() {
-            most = most.max(node.memory_used());
+            most = most.max(node.runtime.memory_used());
             rows.extend(next);
         }
         assert_eq!(pairs(&rows), original_rows());
@@ -107,7 +107,7 @@ fn a_result_larger_than_memory_is_streamed() {
         drop(rest);
         block_on(session.finish(&CancelFlag::new())).unwrap();
         drop(rows);
-        assert_eq!(node.memory_used(), 0, "{begin_with}");
+        assert_eq!(node.runtime.memory_used(), 0, "{begin_with}");
     }
     ok(&mut session, "COMMIT");
     // A query that must buffer all rows fails, and the error names the limit.
@@ -115,7 +115,7 @@ fn a_result_larger_than_memory_is_streamed() {
     assert_eq!(error.code, SqlState::OUT_OF_MEMORY);
     assert!(error.message.contains("1048576"), "{error:?}");
     assert!(error.fields().hint.unwrap().contains("--max-sql-memory"));
-    assert_eq!(node.memory_used(), 0);
+    assert_eq!(node.runtime.memory_used(), 0);
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_result_does_not_see_what_its_transaction_writes_later() {
         assert_eq!(pairs(&all(&mut session, third)), ones);
         assert_eq!(pairs(&all(&mut session, fourth)), ones[..1000]);
         ok(&mut session, "ROLLBACK");
-        assert_eq!(cluster.nodes[0].memory_used(), 0, "{level}");
+        assert_eq!(cluster.nodes[0].runtime.memory_used(), 0, "{level}");
     }
 }
 
@@ -152,13 +152,13 @@ fn a_result_too_large_for_memory_is_buffered_in_temporary_storage() {
     let (mut rows, mut rest) = begin(&mut session, "SELECT k, v, s FROM t");
     let (_, unread) = begin(&mut session, "SELECT k, v, s FROM t");
     ok(&mut session, "UPDATE t SET v = 1");
-    assert!(node.memory_used() < 3 << 19 && node.temp_usage().current > 2 << 20);
+    assert!(node.runtime.memory_used() < 3 << 19 && node.runtime.temp_usage().current > 2 << 20);
     while let Some(next) = fetch_more(&mut session, &mut rest).unwrap() {
         rows.extend(next);
     }
     assert_eq!(pairs(&rows), original_rows());
     ok(&mut session, "ROLLBACK");
-    assert_eq!(node.temp_usage().current, 0, "{unread:?}");
+    assert_eq!(node.runtime.temp_usage().current, 0, "{unread:?}");
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn a_result_too_large_to_buffer_fails_only_when_fetched() {
     let (_, mut rest) = begin(&mut session, "SELECT k, v, s FROM t");
     // The write succeeds, and a client that reads no further sees no error.
     ok(&mut session, "UPDATE t SET v = 1 WHERE k = 1");
-    assert!(cluster.nodes[0].memory_used() < 1 << 18, "the result's memory is released");
+    assert!(cluster.nodes[0].runtime.memory_used() < 1 << 18, "the result's memory is released");
     ok(&mut session, "COMMIT");
     ok(&mut session, "BEGIN");
     assert_eq!(
@@ -184,7 +184,7 @@ fn a_result_too_large_to_buffer_fails_only_when_fetched() {
     assert_eq!(error.code, SqlState::OUT_OF_MEMORY, "{error:?}");
     ok(&mut session, "ROLLBACK");
     assert_eq!(pairs(&ok(&mut session, "SELECT k, v FROM t WHERE k = 1")), [(1, 1)]);
-    assert_eq!(cluster.nodes[0].memory_used(), 0);
+    assert_eq!(cluster.nodes[0].runtime.memory_used(), 0);
 }
 
 #[test]
@@ -317,7 +317,7 @@ fn a_streamed_result_obeys_timeout_and_cancellation() {
         let error = block_on(session.fetch(&mut rest, &flag)).unwrap_err();
         assert_eq!(error.code, SqlState::QUERY_CANCELED);
         drop(block_on(run(&mut session, "ROLLBACK")));
-        assert_eq!(cluster.nodes[0].memory_used(), 0);
+        assert_eq!(cluster.nodes[0].runtime.memory_used(), 0);
     }
 }
 

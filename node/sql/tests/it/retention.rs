@@ -59,7 +59,7 @@ fn stored_keys(cluster: &Cluster) -> BTreeSet<Key> {
 
 /// The distinct constraints and `gc.ttlseconds` that stores apply to `keys`.
 fn configs(cluster: &Cluster, keys: &BTreeSet<Key>) -> Vec<String> {
-    let catalog = cluster.nodes.last().unwrap().catalog();
+    let catalog = cluster.nodes.last().unwrap().runtime.catalog();
     block_on(catalog.adopt_latest()).unwrap();
     let configs = catalog.latest().unwrap().span_configs();
     let shown = keys.iter().map(|key| {
@@ -79,10 +79,10 @@ fn maintain(cluster: &Cluster) {
     cluster.advance(Duration::from_secs(40));
     block_on(cluster.heartbeat());
     let node = cluster.nodes.last().unwrap();
-    while let Some(job) = block_on(node.adoptable_jobs()).unwrap().first() {
+    while let Some(job) = block_on(node.runtime.jobs.adoptable_jobs()).unwrap().first() {
         block_on(node.adopt_job(*job)).unwrap();
     }
-    block_on(node.maintain_catalog()).unwrap();
+    block_on(node.schema.maintain_catalog()).unwrap();
 }
 
 /// Garbage collects all tables, as a store's GC queue would, and runs catalog maintenance.
@@ -117,7 +117,7 @@ fn records(cluster: &Cluster) -> usize {
 
 /// Returns the zones that have ranges but govern only retained keys.
 fn nameless_zones(cluster: &Cluster) -> Vec<String> {
-    let report = block_on(cluster.nodes.last().unwrap().conformance(&[])).unwrap();
+    let report = block_on(cluster.nodes.last().unwrap().schema.conformance(&[])).unwrap();
     let zones = report.zones.into_iter().filter(|(name, it)| name.is_none() && it.ranges.is_some());
     zones.map(|(_, zone)| zone.name).collect()
 }

@@ -154,7 +154,7 @@ fn migrate(migration: Migration, steps: i64) -> (Vec<String>, Vec<String>, bool)
     let after = state(&mut other);
     assert_eq!(at_once, Some(block_on(rows(&mut other, columns))), "step {steps}");
 
-    block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
+    block_on(cluster.nodes.last().unwrap().schema.maintain_catalog()).unwrap();
     block_on(rows(&mut other, "BEGIN; LOCK kept, replaced NOWAIT; COMMIT"));
     assert_eq!(state(&mut other), after, "step {steps}: the cleanup has changed the outcome");
     (before, after, is_acknowledged)
@@ -198,7 +198,7 @@ fn a_statement_during_a_commit_sees_its_rows_only_with_its_schema() {
         block_on(rows(&mut writer, script));
         let script = "BEGIN; CREATE TABLE fresh (k INT); INSERT INTO migrations VALUES (1)";
         block_on(rows(&mut writer, script));
-        let catalog = cluster.nodes.last().unwrap().catalog();
+        let catalog = cluster.nodes.last().unwrap().runtime.catalog();
         block_on(catalog.adopt_latest()).unwrap();
         let before = catalog.version();
         let mut commit = rows(&mut writer, "COMMIT").map(drop).boxed();

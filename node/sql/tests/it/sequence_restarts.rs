@@ -71,7 +71,7 @@ fn an_interrupted_restart_takes_effect_whole_or_not_at_all() {
             let done = poll_for(&mut run(&mut cluster.session(0), change).boxed(), polls);
             cluster.advance(Duration::from_secs(30));
             block_on(cluster.heartbeat());
-            block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
+            block_on(cluster.nodes.last().unwrap().schema.maintain_catalog()).unwrap();
             let found = sql(&cluster, query).concat();
             assert!(outcomes.contains(&found.as_str()), "{change} after {polls} polls: {found}");
             if done.is_some() {

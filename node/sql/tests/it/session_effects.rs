@@ -65,9 +65,9 @@ fn a_replayed_transaction_draws_the_same_values() {
         "2"
     );
     one(&mut second, "INSERT INTO t DEFAULT VALUES; UPDATE hot SET n = 1");
-    let retries = cluster.nodes.first().unwrap().auto_retries();
+    let retries = cluster.nodes.first().unwrap().runtime.auto_retries();
     one(&mut first, "UPDATE hot SET n = n + 1; COMMIT");
-    assert!(cluster.nodes.first().unwrap().auto_retries() > retries);
+    assert!(cluster.nodes.first().unwrap().runtime.auto_retries() > retries);
     assert_eq!(one(&mut first, "SELECT * FROM t ORDER BY id"), "-1 1,1 NULL,2 NULL,3 NULL");
 }
 

@@ -141,7 +141,7 @@ fn spilling_changes_neither_the_rows_nor_their_order() {
             });
             assert_eq!(actual, expected, "{sql} with {}", limits.changed());
         }
-        let usage = spilling.nodes[0].temp_usage();
+        let usage = spilling.nodes[0].runtime.temp_usage();
         assert!(usage.current == 0 && usage.read > 0, "{usage:?}");
     }
 }
@@ -154,7 +154,7 @@ fn rows_and_memory(cluster: &Cluster, sql: &str) -> (String, usize) {
         if let Some(rows) = poll_for(&mut query, 1) {
             return (rows.join("\n"), most);
         }
-        most = most.max(cluster.nodes.first().unwrap().memory_used());
+        most = most.max(cluster.nodes.first().unwrap().runtime.memory_used());
     }
 }
 
@@ -194,7 +194,7 @@ fn operators_stay_within_the_memory_limit_whatever_the_skew() {
         assert!(memory <= 768 << 10, "{query}: {memory} bytes");
     }
     let node = &spilling.nodes[0];
-    assert_eq!((node.memory_used(), node.temp_usage().current), (0, 0));
+    assert_eq!((node.runtime.memory_used(), node.runtime.temp_usage().current), (0, 0));
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn a_statement_fails_at_the_limit_of_temporary_storage_and_frees_it() {
     assert_eq!(error.code, SqlState::DISK_FULL, "{error:?}");
     assert!(error.message.ends_with("temporary storage of 2097152 bytes"), "{error:?}");
     assert!(error.fields().hint.unwrap().contains("--max-disk-temp-storage"));
-    assert_eq!(cluster.nodes[0].temp_usage().current, 0);
+    assert_eq!(cluster.nodes[0].runtime.temp_usage().current, 0);
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn a_failed_write_fails_only_its_statement() {
         let cluster = cluster_on(one_mebibyte(), Arc::new(FailingStorage(kind)), 1 << 30);
         let mut session = cluster.session(0);
         assert_eq!(error_of(&mut session, LARGE_SORT).code, SqlState(code));
-        assert_eq!(cluster.nodes[0].temp_usage().current, 0);
+        assert_eq!(cluster.nodes[0].runtime.temp_usage().current, 0);
         assert_eq!(block_on(rows(&mut session, "SELECT 1 ORDER BY 1")), ["1"]);
     }
 }
@@ -242,12 +242,12 @@ fn a_cancelled_statement_frees_its_temporary_storage() {
     let (node, mut session) = (&cluster.nodes[0], cluster.session(0));
     let flag = session.cancel_flag();
     let mut sort = run(&mut session, LARGE_SORT).boxed();
-    while node.temp_usage().current < 1 << 20 {
+    while node.runtime.temp_usage().current < 1 << 20 {
         assert!(poll_for(&mut sort, 1).is_none());
     }
     flag.cancel();
     assert_eq!(block_on(sort).unwrap_err().code, SqlState::QUERY_CANCELED);
-    assert_eq!((node.memory_used(), node.temp_usage().current), (0, 0));
+    assert_eq!((node.runtime.memory_used(), node.runtime.temp_usage().current), (0, 0));
 }
 
 #[test]
@@ -257,8 +257,10 @@ fn explain_analyze_shows_the_bytes_that_each_operator_spilled() {
     let plan = block_on(rows(&mut cluster.session(0), &sql));
     let lines: Vec<&str> =
         plan.iter().map(|line| line.trim_start_matches([' ', '└', '─'])).collect();
-    let spilled =
-        format!("spilled to disk: {} KiB", cluster.nodes[0].temp_usage().written.div_ceil(1024));
+    let spilled = format!(
+        "spilled to disk: {} KiB",
+        cluster.nodes[0].runtime.temp_usage().written.div_ceil(1024)
+    );
     let expected = ["• sort", "actual row count: 300", &spilled];
     assert!(lines.windows(3).any(|it| it == expected), "{plan:#?}");
 }

@@ -51,8 +51,8 @@ fn a_retry_counts_for_the_statement_that_waited_for_it() {
     block_on(rows(&mut cluster.session(1), "UPDATE t SET v = 1"));
     block_on(rows(&mut first, "UPDATE t SET v = v + 1; COMMIT"));
     let retries = stats(&mut first, "sum(retries)", "%");
-    assert!(cluster.nodes[0].auto_retries() > 0);
-    assert_eq!(retries, [cluster.nodes[0].auto_retries().to_string()]);
+    assert!(cluster.nodes[0].runtime.auto_retries() > 0);
+    assert_eq!(retries, [cluster.nodes[0].runtime.auto_retries().to_string()]);
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn the_least_recent_fingerprints_are_evicted() {
     for at in 0..100 {
         block_on(rows(&mut session, &format!("SELECT 1 AS c{at}; SELECT 1 AS hot")));
         cluster.advance(Duration::from_millis(1));
-        assert!(cluster.nodes[0].statement_stats().len() <= 8);
+        assert!(cluster.nodes[0].runtime.statement_stats().len() <= 8);
     }
     assert_eq!(stats(&mut session, "count", "%hot"), ["100"]);
 }
@@ -97,9 +97,9 @@ fn internal_sessions_and_the_setting_turn_them_off() {
         &mut session,
         "SET CLUSTER SETTING sql.metrics.statement_details.enabled = false",
     ));
-    let before = cluster.nodes[0].latencies().histogram;
+    let before = cluster.nodes[0].runtime.latencies().histogram;
     block_on(rows(&mut session, "SELECT 1 AS off"));
-    let after = cluster.nodes[0].latencies().histogram;
+    let after = cluster.nodes[0].runtime.latencies().histogram;
     assert_eq!(after.since(&before).buckets().iter().sum::<u64>(), 1);
     assert!(stats(&mut session, "count", "%off").is_empty());
 }

@@ -16,8 +16,8 @@ fn one(session: &mut Session, script: &str) -> String {
 fn left_after_maintenance(cluster: &Cluster, gateway: usize) -> usize {
     let node = cluster.nodes.get(gateway).unwrap();
     block_on(cluster.heartbeat());
-    block_on(node.maintain_catalog()).unwrap();
-    let catalog = block_on(node.catalog().pin()).unwrap();
+    block_on(node.schema.maintain_catalog()).unwrap();
+    let catalog = block_on(node.runtime.catalog().pin()).unwrap();
     catalog.tables(catalog.database("defaultdb").unwrap().id).count()
 }
 

@@ -48,7 +48,7 @@ fn the_ttl_setting_of_version_0_1_becomes_that_of_the_default_zone() {
     let mut session = cluster.session(0);
     let mut query = |sql: &str| block_on(run(&mut session, sql)).unwrap().rows;
     let store_setting = || put(&cluster.local, layout::setting_key("kv.gc.ttl"), "48h0m0s".into());
-    let migrate = |gateway: usize| block_on(cluster.nodes[gateway].migrate()).unwrap();
+    let migrate = |gateway: usize| block_on(cluster.nodes[gateway].schema.migrate()).unwrap();
     let has_ttl = |seconds: u32| {
         format!(
             "SELECT raw_config_sql LIKE '%gc.ttlseconds = {seconds},%' \
@@ -95,7 +95,7 @@ fn a_zone_configuration_is_removed_only_with_its_table() {
             ],
         );
         // The table never had a row, so the first round of maintenance releases it.
-        block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
+        block_on(cluster.nodes.last().unwrap().schema.maintain_catalog()).unwrap();
         assert_eq!(stored(&cluster), 1, "seed {seed}");
         // Nothing notifies gateway 0 of gateway 1's last change, so force a catalog read with a
         // schema change.

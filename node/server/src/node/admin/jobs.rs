@@ -22,7 +22,7 @@ pub(super) async fn list(
 
 /// Serves `PauseJob`, `ResumeJob` and `CancelJob`.
 pub(super) async fn control(sql: &SqlNode, id: i64, command: JobCommand) -> Result<(), Status> {
-    sql.control_job(id, command).await.map_err(|error: SqlError| match error.code.0 {
+    sql.runtime.jobs.control_job(id, command).await.map_err(|error: SqlError| match error.code.0 {
         "42704" => unknown_job(id),
         "55000" => status(Code::FailedPrecondition, JOB_COMMAND_REFUSED, &error.message, ""),
         _ => Status::unavailable(error.to_string()),

@@ -20,7 +20,7 @@ use crate::status_detail::{UNKNOWN_RANGE, status};
 
 /// Reads all ranges of the cluster, each with the status that its leaseholder reports.
 pub(super) async fn read_ranges(member: &Member) -> Result<Vec<RangeInfo>, Status> {
-    member.sql.ranges().await.map_err(|error| Status::unavailable(error.to_string()))
+    member.sql.runtime.ranges().await.map_err(|error| Status::unavailable(error.to_string()))
 }
 
 /// Returns the span configurations, which determine the replicas that each range needs.
@@ -41,7 +41,7 @@ pub(super) async fn list(
         return Err(unknown(*missing));
     }
     if let Some(table) = &request.table {
-        let catalog = member.sql.catalog().pin().await.map_err(from_sql)?;
+        let catalog = member.sql.runtime.catalog().pin().await.map_err(from_sql)?;
         let keys = catalog.table_span(&table.database, &table.name).map_err(from_sql)?;
         ranges
             .retain(|it| it.descriptor.start_key < keys.end && keys.start < it.descriptor.end_key);

@@ -118,7 +118,7 @@ impl AdminService {
     fn check_setting(&self, request: &Request<SetSettingRequest>) -> Result<(), Status> {
         let Principal::User(user) = &caller(request)?.principal else { return Ok(()) };
         let setting = crdb_settings::find(&request.get_ref().name.to_lowercase());
-        let is_admin = self.member()?.sql.login(user).is_some_and(|login| login.is_admin);
+        let is_admin = self.member()?.sql.schema.login(user).is_some_and(|login| login.is_admin);
         match setting.filter(|setting| setting.requires_admin() && !is_admin) {
             Some(setting) => Err(Status::permission_denied(format!(
                 "user {user:?} needs the role admin to change {}",
@@ -336,7 +336,7 @@ impl Admin for AdminService {
         request: Request<BackupRequest>,
     ) -> Result<Response<BackupResponse>, Status> {
         let (user, request) = self.audited_without_secrets(request)?;
-        let started = Box::pin(self.member()?.sql.admin_backup(&user, request)).await;
+        let started = Box::pin(self.member()?.sql.backups.admin_backup(&user, request)).await;
         started.map(|()| Response::new(BackupResponse {})).map_err(backups::status)
     }
 
@@ -345,7 +345,7 @@ impl Admin for AdminService {
         request: Request<RestoreRequest>,
     ) -> Result<Response<RestoreResponse>, Status> {
         let (user, request) = self.audited_without_secrets(request)?;
-        let started = Box::pin(self.member()?.sql.admin_restore(&user, request)).await;
+        let started = Box::pin(self.member()?.sql.backups.admin_restore(&user, request)).await;
         started.map(|()| Response::new(RestoreResponse {})).map_err(backups::status)
     }
 
@@ -353,7 +353,7 @@ impl Admin for AdminService {
         &self,
         request: Request<BackupsRequest>,
     ) -> Result<Response<BackupsResponse>, Status> {
-        let listed = Box::pin(self.member()?.sql.admin_backups(request.into_inner())).await;
+        let listed = Box::pin(self.member()?.sql.backups.admin_backups(request.into_inner())).await;
         listed.map(Response::new).map_err(backups::status)
     }
 
@@ -362,7 +362,7 @@ impl Admin for AdminService {
         request: Request<PruneBackupsRequest>,
     ) -> Result<Response<PruneBackupsResponse>, Status> {
         let (_, request) = self.audited_without_secrets(request)?;
-        let pruned = Box::pin(self.member()?.sql.admin_prune_backups(request)).await;
+        let pruned = Box::pin(self.member()?.sql.backups.admin_prune_backups(request)).await;
         pruned.map(Response::new).map_err(backups::status)
     }
 
@@ -371,7 +371,7 @@ impl Admin for AdminService {
         request: Request<PruneBackupSeriesRequest>,
     ) -> Result<Response<PruneBackupsResponse>, Status> {
         let (_, request) = self.audited_without_secrets(request)?;
-        let pruned = Box::pin(self.member()?.sql.admin_prune_backup_series(request)).await;
+        let pruned = Box::pin(self.member()?.sql.backups.admin_prune_backup_series(request)).await;
         pruned.map(Response::new).map_err(backups::status)
     }
 
@@ -379,7 +379,8 @@ impl Admin for AdminService {
         &self,
         request: Request<BackupsRequest>,
     ) -> Result<Response<BackupTimesResponse>, Status> {
-        let listed = Box::pin(self.member()?.sql.admin_backup_times(request.into_inner())).await;
+        let listed =
+            Box::pin(self.member()?.sql.backups.admin_backup_times(request.into_inner())).await;
         listed.map(Response::new).map_err(backups::status)
     }
 
@@ -511,7 +512,7 @@ impl Admin for AdminService {
         request: Request<ApplyUserRequest>,
     ) -> Result<Response<ApplyUserResponse>, Status> {
         let actor = users::actor(caller(&request)?);
-        let outcome = self.member()?.sql.apply_user(request.get_ref(), &actor).await;
+        let outcome = self.member()?.sql.schema.apply_user(request.get_ref(), &actor).await;
         outcome.map(Response::new).map_err(users::status)
     }
 
@@ -520,7 +521,7 @@ impl Admin for AdminService {
         request: Request<DropUserRequest>,
     ) -> Result<Response<DropUserResponse>, Status> {
         let actor = users::actor(caller(&request)?);
-        let outcome = self.member()?.sql.drop_user(request.get_ref(), &actor).await;
+        let outcome = self.member()?.sql.schema.drop_user(request.get_ref(), &actor).await;
         outcome.map(Response::new).map_err(users::status)
     }
 
@@ -529,7 +530,7 @@ impl Admin for AdminService {
         request: Request<ApplyDatabaseRequest>,
     ) -> Result<Response<ApplyDatabaseResponse>, Status> {
         let actor = users::actor(caller(&request)?);
-        let outcome = self.member()?.sql.apply_database(request.get_ref(), &actor).await;
+        let outcome = self.member()?.sql.schema.apply_database(request.get_ref(), &actor).await;
         outcome.map(Response::new).map_err(users::status)
     }
 }

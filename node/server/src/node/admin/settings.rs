@@ -50,7 +50,7 @@ pub(super) async fn set(
 
 /// Serves `FinalizeUpgrade`.
 pub(super) async fn finalize_upgrade(sql: &SqlNode) -> Result<FinalizeUpgradeResponse, Status> {
-    let progress = sql.finalize_upgrade().await.map_err(|error| to_status(&error))?;
+    let progress = sql.upgrader.finalize_upgrade().await.map_err(|error| to_status(&error))?;
     Ok(FinalizeUpgradeResponse {
         target_version: progress.target.to_string(),
         done: progress.waiting_for.is_none(),

@@ -105,11 +105,11 @@ async fn read_meta(member: &Member, up: &BTreeSet<NodeId>) -> Option<Vec<RangeDe
     let meta = member.process.range_cache.lookup(&crdb_keys::layout::meta_span().start)?;
     crate::quorum::has_quorum(&meta.descriptor, |node| up.contains(&node)).then_some(())?;
     let timeout = member.process.limits().inspect_timeout;
-    tokio::time::timeout(timeout, member.sql.range_descriptors()).await.ok()?.ok()
+    tokio::time::timeout(timeout, member.sql.runtime.range_descriptors()).await.ok()?.ok()
 }
 
 fn inventory(member: &Member, user: &str) -> Result<Inventory, Status> {
-    let inventory = member.sql.inventory(user);
+    let inventory = member.sql.runtime.inventory(user);
     inventory.ok_or_else(|| Status::unavailable("this node has not read the catalog yet"))
 }
 

@@ -19,7 +19,7 @@ pub(super) async fn list(
     sql: &Arc<SqlNode>,
     names: Vec<ZoneName>,
 ) -> Result<ZoneConfigsResponse, Status> {
-    let reports = sql.zone_configs(names).await.map_err(from_sql)?;
+    let reports = sql.schema.zone_configs(names).await.map_err(from_sql)?;
     Ok(ZoneConfigsResponse { zones: reports.into_iter().map(report).collect() })
 }
 
@@ -30,7 +30,7 @@ pub(super) async fn set(
     change: &ZoneChange,
     author: ZoneAuthor<'_>,
 ) -> Result<SetZoneConfigResponse, Status> {
-    sql.change_zone_config(name, change, author).await.map_err(from_sql)?;
+    sql.schema.change_zone_config(name, change, author).await.map_err(from_sql)?;
     Ok(SetZoneConfigResponse {})
 }
 
@@ -44,7 +44,7 @@ pub(super) async fn delete(
     let resets =
         !owner.is_empty() && *name == ZoneName::Range(NamedZone::Default.name().to_owned());
     let change = if resets { ZoneChange::Default } else { ZoneChange::Discard };
-    let removed = sql.change_zone_config(name, &change, author(owner, false)).await;
+    let removed = sql.schema.change_zone_config(name, &change, author(owner, false)).await;
     Ok(DeleteZoneConfigResponse { removed: removed.map_err(from_sql)? })
 }
 
@@ -54,12 +54,12 @@ pub(super) async fn conformance(
     names: &[ZoneName],
     with_history: bool,
 ) -> Result<ConformanceResponse, Status> {
-    Ok(conformance_response(sql.conformance(names).await.map_err(from_sql)?, with_history))
+    Ok(conformance_response(sql.schema.conformance(names).await.map_err(from_sql)?, with_history))
 }
 
 /// Serves `RecordedResidency`.
 pub(super) async fn recorded_residency(sql: &SqlNode) -> Result<ConformanceResponse, Status> {
-    Ok(conformance_response(sql.recorded_residency().await.map_err(from_sql)?, false))
+    Ok(conformance_response(sql.schema.recorded_residency().await.map_err(from_sql)?, false))
 }
 
 fn conformance_response(report: ConformanceReport, with_history: bool) -> ConformanceResponse {

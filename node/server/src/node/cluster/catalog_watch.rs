@@ -44,7 +44,7 @@ pub(crate) struct CatalogWatch {
 
 impl CatalogWatch {
     pub(crate) async fn run(self) {
-        let (limits, catalog) = (&self.limits, self.sql.catalog());
+        let (limits, catalog) = (&self.limits, self.sql.runtime.catalog());
         let mut ticks = tokio::time::interval(limits.catalog_poll);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut reported = 0;
@@ -68,7 +68,7 @@ impl CatalogWatch {
                 () = tokio::time::sleep(limits.catalog_release_poll), if uses_older => continue,
             }
             if !migrated {
-                let outcome = self.sql.migrate().await;
+                let outcome = self.sql.schema.migrate().await;
                 migrated = outcome
                     .inspect_err(|error| debug!(%error, "catalog migration failed; will retry"))
                     .is_ok();
@@ -88,7 +88,7 @@ impl CatalogWatch {
             if migrated && compiled != catalog.version() {
                 compiled = self.publish_span_configs();
             }
-            match self.sql.refresh_settings().await {
+            match self.sql.runtime.refresh_settings().await {
                 Ok(now_unusable) => {
                     if now_unusable != unusable {
                         warn!(settings = ?now_unusable, "some stored cluster settings are unusable");
@@ -110,7 +110,7 @@ impl CatalogWatch {
     /// Passes the zone configurations to the store and the queues, if they changed. Returns the
     /// catalog version that they come from.
     fn publish_span_configs(&self) -> u64 {
-        let Some(catalog) = self.sql.catalog().latest() else { return 0 };
+        let Some(catalog) = self.sql.runtime.catalog().latest() else { return 0 };
         let configs = Arc::new(catalog.span_configs());
         let known = self.span_configs.get();
         if known.is_none_or(|known| known != configs) {

@@ -133,10 +133,10 @@ impl Heartbeater {
             current.as_ref().filter(|it| it.incarnation != self.identity.incarnation)
             && !self.identity.version.has(Version::V0_2)
         {
-            self.sql.catalog().inherit_versions(record);
+            self.sql.runtime.catalog().inherit_versions(record);
         }
         let now = self.clock.now();
-        let version = self.sql.catalog().min_version_in_use();
+        let version = self.sql.runtime.catalog().min_version_in_use();
         let process = ProcessState {
             node: own,
             store_uuid: &self.identity.store_uuid,
@@ -163,7 +163,7 @@ impl Heartbeater {
         state.epoch = Some(record.epoch);
         self.liveness.expiration.store(record.expiration.wall_nanos, Ordering::Release);
         self.liveness.draining.store(record.draining, Ordering::Release);
-        self.sql.set_liveness_expiration(record.expiration);
+        self.sql.runtime.set_liveness_expiration(record.expiration);
         self.catalog_adoption.record(version);
         let rows = records.map(|mut found| found.rows(0));
         let all = rows.iter().flatten().filter_map(|row| {

@@ -53,7 +53,7 @@ impl QuorumWatch {
             let is_up = |node: NodeId| !down.contains(&node);
             ranges.iter().filter(|range| !has_quorum(range, is_up)).count() as u64
         };
-        match self.sql.range_descriptors().await {
+        match self.sql.runtime.range_descriptors().await {
             Ok(ranges) => lacking(ranges),
             // The meta range is unavailable. The cache is incomplete, but has at least that range.
             Err(error) => {

@@ -41,7 +41,7 @@ impl RangeCensus {
     }
 
     async fn reload(&self) {
-        match self.sql.range_descriptors().await {
+        match self.sql.runtime.range_descriptors().await {
             Ok(ranges) => {
                 for range in ranges {
                     self.range_cache.insert(range);

@@ -26,7 +26,7 @@ impl JobAdoption {
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 ticks.tick().await;
-                match self.sql.adoptable_jobs().await {
+                match self.sql.runtime.jobs.adoptable_jobs().await {
                     Ok(ids) => drop(found.send(ids).await),
                     Err(error) => debug!(%error, "cannot list the jobs to adopt; will retry"),
                 }
@@ -62,7 +62,7 @@ impl JobAdoption {
 pub(crate) async fn refresh_statistics(sql: Arc<SqlNode>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;
-        if let Err(error) = sql.refresh_statistics().await {
+        if let Err(error) = sql.schema.refresh_statistics().await {
             debug!(%error, "cannot refresh table statistics");
         }
     }

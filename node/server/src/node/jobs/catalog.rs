@@ -21,7 +21,7 @@ impl CatalogJob {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            if let Err(error) = self.sql.maintain_catalog().await {
+            if let Err(error) = self.sql.schema.maintain_catalog().await {
                 debug!(%error, "catalog maintenance failed; will retry");
             }
         }

@@ -32,7 +32,7 @@ impl ResidencyJob {
         loop {
             drop(tokio::time::timeout(self.interval, configs.changed()).await);
             if self.has_lowest_id()
-                && let Err(error) = self.sql.record_residency().await
+                && let Err(error) = self.sql.schema.record_residency().await
             {
                 debug!(%error, "the residency check failed; will retry");
             }

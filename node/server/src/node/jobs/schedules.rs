@@ -19,7 +19,7 @@ pub(crate) async fn run_schedules(sql: Arc<SqlNode>, interval: Duration) {
     let poll = async {
         loop {
             tokio::time::sleep(interval).await;
-            let polled = sql.poll_schedules().await;
+            let polled = sql.backups.poll_schedules().await;
             let failed = |error: &_| debug!(%error, "cannot list the schedules; will retry");
             for task in polled.inspect_err(failed).unwrap_or_default() {
                 drop(found.send(task).await);
@@ -43,7 +43,7 @@ pub(crate) async fn run_schedules(sql: Arc<SqlNode>, interval: Duration) {
     let verify = async {
         loop {
             tokio::time::sleep(interval).await;
-            Box::pin(sql.run_queued_verification()).await;
+            Box::pin(sql.backups.run_queued_verification()).await;
         }
     };
     tokio::join!(poll, run, verify);
@@ -51,7 +51,7 @@ pub(crate) async fn run_schedules(sql: Arc<SqlNode>, interval: Duration) {
 
 async fn run_task(sql: &Arc<SqlNode>, task: ScheduleTask) {
     let id = task.schedule_id();
-    if let Err(error) = Box::pin(sql.run_schedule_task(task)).await {
+    if let Err(error) = Box::pin(sql.backups.run_schedule_task(task)).await {
         warn!(schedule = id, %error, "a step of a backup schedule failed");
     }
 }
@@ -59,7 +59,7 @@ async fn run_task(sql: &Arc<SqlNode>, task: ScheduleTask) {
 /// Keeps the metrics of backups current, starting at once so that a restart leaves no gap.
 pub(crate) async fn watch_backups(sql: Arc<SqlNode>, gauges: BackupGauges, interval: Duration) {
     loop {
-        match sql.backup_health().await {
+        match sql.backups.backup_health().await {
             Ok(health) => gauges.set(health),
             Err(error) => debug!(%error, "cannot read the status of backups; will retry"),
         }

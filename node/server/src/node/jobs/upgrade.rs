@@ -37,7 +37,7 @@ impl UpgradeJob {
             let now = ticks.tick().await;
             if self.auto_finalize && now >= next_attempt {
                 next_attempt = now + self.limits.catalog_upkeep;
-                if let Err(error) = self.sql.finalize_automatically().await {
+                if let Err(error) = self.sql.upgrader.finalize_automatically().await {
                     debug!(%error, "cannot finalize the upgrade; will retry");
                 }
             }
@@ -50,13 +50,13 @@ impl UpgradeJob {
     async fn advance(&self, progress: &mut Progress) -> Result<(), SqlError> {
         let version = self.version.get();
         if progress.reported != Some(version) {
-            self.sql.report_version(version).await?;
+            self.sql.upgrader.report_version(version).await?;
             (progress.reported, progress.is_finalizing) = (Some(version), true);
         }
         if !progress.is_finalizing {
             return Ok(());
         }
-        let found = self.sql.advance_finalization().await?;
+        let found = self.sql.upgrader.advance_finalization().await?;
         if found.waiting_for != progress.waiting_for {
             match &found.waiting_for {
                 Some(waiting_for) => {

@@ -164,7 +164,7 @@ impl GcQueue {
                         refilled = elapsed();
                         schedule.refill(gc);
                         if reads.is_empty() {
-                            reads.push(self.sql.protections());
+                            reads.push(self.sql.backups.protections());
                         }
                     }
                 }

@@ -206,7 +206,8 @@ impl MergeQueue {
         if candidate.record_cold(right.descriptor.range_id, elapsed()) < period {
             return Ok(period / CHECKS_PER_COLD_PERIOD);
         }
-        let protections = self.sql.protections().await.map_err(|error| error.to_string())?;
+        let protections =
+            self.sql.backups.protections().await.map_err(|error| error.to_string())?;
         if protections.threshold_limit(&left.span()) != protections.threshold_limit(&right.span()) {
             return Err("the ranges have different protected timestamps".to_owned());
         }

@@ -135,7 +135,7 @@ impl CallGate {
         if user == "root" {
             return Ok(());
         }
-        let member = self.slot.member().filter(|member| member.sql.catalog().version() > 0);
+        let member = self.slot.member().filter(|member| member.sql.runtime.catalog().version() > 0);
         let member = member.ok_or_else(|| {
             Status::unavailable("this node is starting, and accepts only root until it serves")
         })?;
@@ -143,8 +143,9 @@ impl CallGate {
         if needs_live && !member.liveness.is_live(&member.process.clock) {
             return Err(Status::unavailable("this node is not live, and accepts only root"));
         }
-        let login = member.sql.login(user).filter(|login| login.can_login);
-        let has = |privilege: &SystemPrivilege| member.sql.has_system_privilege(user, *privilege);
+        let login = member.sql.schema.login(user).filter(|login| login.can_login);
+        let has =
+            |privilege: &SystemPrivilege| member.sql.schema.has_system_privilege(user, *privilege);
         if login.is_some_and(|login| login.is_admin || privileges.iter().any(has)) {
             return Ok(());
         }

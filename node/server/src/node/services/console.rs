@@ -90,7 +90,8 @@ impl Backend for NodeBackend {
             let caller = caller(request).ok_or(LoginError::Refused)?;
             let name = password.as_ref().map_or(caller.principal.name(), |it| &it.user);
             // Read before the check, so that a change during the check ends the session.
-            let credential = member.sql.login(name).as_ref().map(credential).unwrap_or_default();
+            let credential =
+                member.sql.schema.login(name).as_ref().map(credential).unwrap_or_default();
             let basic =
                 password.map(|it| BasicCredentials { user: it.user, password: it.password });
             // Also with a password, which the host-based rules may leave unchecked.
@@ -105,7 +106,7 @@ impl Backend for NodeBackend {
     }
 
     fn is_current(&self, account: &Account) -> bool {
-        let login = self.slot.member().and_then(|member| member.sql.login(&account.user));
+        let login = self.slot.member().and_then(|member| member.sql.schema.login(&account.user));
         let chain = account.certificates.iter().map(|der| CertificateDer::from(der.as_slice()));
         let (chain, own) = (Vec::from_iter(chain), self.process.credentials.as_ref());
         login.is_some_and(|login| login.can_login && credential(&login) == account.credential)

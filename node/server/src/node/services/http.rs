@@ -71,7 +71,7 @@ impl HttpSource for NodeHttpSource {
 /// Returns the metrics that only a member has. The others are zero.
 fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
     let counts = member.store.counts();
-    let (sql_statements, sql_transactions) = member.sql.activity_counts();
+    let (sql_statements, sql_transactions) = member.sql.runtime.activity_counts();
     let clock_offsets = member.clocks.lock().offsets();
     let clock_offset_limit = member.clocks.lock().tolerated();
     MetricValues {
@@ -100,8 +100,8 @@ fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
         sql_statements,
         sql_counts: member.connections.statement_counts(),
         sql_transactions,
-        sql_memory_bytes: u64::try_from(member.sql.memory_used()).unwrap_or(u64::MAX),
-        sql_temp: member.sql.temp_usage(),
+        sql_memory_bytes: u64::try_from(member.sql.runtime.memory_used()).unwrap_or(u64::MAX),
+        sql_temp: member.sql.runtime.temp_usage(),
         engine: member.store.engine().memory().unwrap_or_default(),
         capacity_bytes: stats.capacity_bytes,
         used_bytes: stats.used_bytes,
@@ -109,10 +109,10 @@ fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
         clock_offset_limit,
         decommissioning: member.process.is_decommissioning(member.node_id()),
         snapshot_bytes: member.inspector.local.transfers.sent_bytes(),
-        sql_latencies: member.sql.latencies(),
+        sql_latencies: member.sql.runtime.latencies(),
         txns: member.txns.counts(),
         contention: member.evaluator.contention(),
-        auto_retries: member.sql.auto_retries(),
+        auto_retries: member.sql.runtime.auto_retries(),
         ..MetricValues::default()
     }
 }

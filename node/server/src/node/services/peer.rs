@@ -149,18 +149,18 @@ impl PeerHandler for NodePeerHandler {
     ) -> BoxFuture<'static, Result<Inspection, Status>> {
         Box::pin(async move {
             let member = self.slot.member().ok_or_else(|| Status::unavailable(STARTING))?;
-            let statements = query.statements.then(|| member.sql.statement_stats());
+            let statements = query.statements.then(|| member.sql.runtime.statement_stats());
             let local = member.inspector.local.inspect(query).await.map_err(Status::unavailable)?;
             Ok(Inspection { statements: statements.unwrap_or_default(), ..local })
         })
     }
 
     fn sql_sessions(&self) -> Vec<SqlSession> {
-        self.slot.member().map(|member| member.sql.sessions()).unwrap_or_default()
+        self.slot.member().map(|member| member.sql.runtime.sessions()).unwrap_or_default()
     }
 
     fn cancel_sql(&self, target: CancelTarget) -> bool {
-        self.slot.member().is_some_and(|member| member.sql.cancel(target))
+        self.slot.member().is_some_and(|member| member.sql.runtime.cancel(target))
     }
 
     fn cancel_backend(&self, process_id: i32, secret: &[u8]) -> bool {
@@ -176,6 +176,7 @@ impl PeerHandler for NodePeerHandler {
                 self.slot.member().ok_or_else(|| Status::unavailable("the node is starting"))?;
             member
                 .sql
+                .runtime
                 .catalog()
                 .users(&query)
                 .await

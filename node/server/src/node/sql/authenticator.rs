@@ -173,7 +173,8 @@ impl Authenticator {
             return Ok(());
         }
         let user = self.identify_http(caller, basic).await?;
-        let may_view = self.sql.has_system_privilege(&user, SystemPrivilege::ViewClusterMetadata);
+        let may_view =
+            self.sql.schema.has_system_privilege(&user, SystemPrivilege::ViewClusterMetadata);
         may_view.then_some(()).ok_or(HttpRefusal::Forbidden)
     }
 
@@ -233,7 +234,7 @@ impl Authenticator {
     }
 
     fn decide(&self, policy: Policy, attempt: &Attempt<'_>, certificate: Option<&str>) -> Decision {
-        let account = self.sql.login(attempt.user).map(|login| Account {
+        let account = self.sql.schema.login(attempt.user).map(|login| Account {
             can_login: login.can_login,
             has_password: login.verifier.is_some(),
         });
@@ -250,7 +251,7 @@ impl Authenticator {
     /// Returns the verifier to check a password against, and the true reason for a mismatch.
     fn verifier(&self, user: &str) -> (Verifier, &'static str) {
         let decoy = Verifier::decoy(&self.cluster_id, user);
-        let Some(login) = self.sql.login(user) else { return (decoy, "unknown user") };
+        let Some(login) = self.sql.schema.login(user) else { return (decoy, "unknown user") };
         if !login.can_login {
             return (decoy, "the role may not log in");
         }

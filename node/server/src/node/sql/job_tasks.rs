@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use crdb_sql::SqlNode;
+use crdb_sql::{Backups, SqlNode};
 use tokio::sync::Semaphore;
 
 use crate::node::tasks::Tasks;
@@ -28,7 +28,7 @@ impl JobTasks {
     /// Runs a task on a blocking thread, so that it delays no statement. Dropping the future
     /// cancels the task.
     pub(crate) async fn run(&self, task: Bytes) -> Result<Bytes, String> {
-        let is_backup = SqlNode::is_backup_task(&task);
+        let is_backup = Backups::is_backup_task(&task);
         let slots = if is_backup { &self.backup_slots } else { &self.other_slots };
         let slot = Arc::clone(slots).acquire_owned().await.map_err(|_| STOPPING)?;
         let sql = self.sql.upgrade().ok_or(STOPPING)?;
@@ -36,7 +36,7 @@ impl JobTasks {
         let _cancel_on_drop = cancel.clone().drop_guard();
         let work = move || {
             let _slot = slot;
-            main.block_on(cancel.run_until_cancelled(Box::pin(sql.serve_task(task))))
+            main.block_on(cancel.run_until_cancelled(Box::pin(sql.backups.serve_task(task))))
         };
         let served = self.tasks.tracker.spawn_blocking_on(work, &self.tasks.main).await;
         served.map_err(|error| error.to_string())?.ok_or_else(|| STOPPING.to_owned())

@@ -27,6 +27,7 @@ use crate::node::consistency::replicas::Replicas;
 use crate::node::drain::Drainer;
 use crate::node::error::NodeError;
 use crate::node::member::Member;
+
 #[cfg(feature = "planted-bugs")]
 use crate::node::planted;
 use crate::node::process::Process;
@@ -329,7 +330,7 @@ fn sql_layer(
     admission: &Arc<Admission>,
 ) -> (Arc<SqlNode>, Arc<SqlConnections>, Arc<JobTasks>) {
     let node_id = identity.node_id;
-    let sql = SqlNode::new(SqlNodeConfig {
+    let sql_config = SqlNodeConfig {
         node_id,
         cluster_id: identity.cluster_id.clone(),
         txns: txns.clone(),
@@ -346,14 +347,14 @@ fn sql_layer(
         temp_bytes: process.config.sql_temp_bytes,
         limits: process.config.limits.sql,
         settings: Arc::clone(&process.settings),
-        destinations: destinations(process),
         audit_log: process.config.audit_log.clone(),
-    });
-    store.install_scan_interpreter(sql.scan_interpreter());
-    sql.register_migrations(crate::node::migrations::all());
+    };
+    let sql = SqlNode::new(sql_config, destinations(process));
+    store.install_scan_interpreter(sql.runtime.scan_interpreter());
+    sql.upgrader.register_migrations(crate::node::migrations::all());
     let job_tasks =
         Arc::new(JobTasks::new(&sql, process.tasks.clone(), process.limits().job_tasks));
-    sql.connect_peers(Arc::new(NodeSqlPeers {
+    sql.runtime.connect_peers(Arc::new(NodeSqlPeers {
         own: identity.clone(),
         store: store.clone(),
         view: Arc::clone(&process.view),

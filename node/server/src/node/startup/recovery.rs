@@ -77,10 +77,10 @@ pub(super) async fn finish(member: &Member) -> Result<(), RecoveryError> {
 /// Ends the work that relies on writes which may be lost, and skips the ids that those have used.
 async fn repair_sql(sql: &SqlNode, plan: &Plan) -> Result<(), SqlError> {
     sql.revert_schema_changes(plan.created_at_nanos).await?;
-    sql.fence_backups(plan.created_at_nanos).await?;
+    sql.backups.fence_backups(plan.created_at_nanos).await?;
     let spans = || plan.recovered().map(|it| Span::new(it.start_key, it.end_key));
     if spans().any(|it| it.overlaps(&layout::system_span())) {
-        sql.skip_lost_ids(catalog_version(plan)).await?;
+        sql.schema.skip_lost_ids(catalog_version(plan)).await?;
     }
     Ok(())
 }

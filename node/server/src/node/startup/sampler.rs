@@ -62,10 +62,10 @@ impl Sampler {
             at: elapsed(),
             statements: counts.total,
             failed_statements: counts.failed,
-            retries: self.sql.auto_retries(),
+            retries: self.sql.runtime.auto_retries(),
             cpu: cpu_time(),
             snapshot_bytes: self.transfers.sent_bytes(),
-            latencies: self.sql.latencies().histogram,
+            latencies: self.sql.runtime.latencies().histogram,
         }
     }
 

@@ -140,7 +140,8 @@ async fn wait_until_usable(member: &Member) {
     loop {
         ticks.tick().await;
         // The settings include the rules for logins, whose default may allow more.
-        let has_catalog = member.sql.catalog().version() > 0 && member.process.settings.is_loaded();
+        let has_catalog =
+            member.sql.runtime.catalog().version() > 0 && member.process.settings.is_loaded();
         if has_catalog && member.liveness.is_live(&member.process.clock) {
             return;
         }

@@ -9,13 +9,13 @@
 //! | `dropped` | the keys to delete after the withdrawal |
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use crdb_allocator::SpanConfigs;
 use crdb_backup::{Chain, Collection};
 use crdb_keys::Key;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
+use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, stream};
 
 use super::cluster::merge_record;
@@ -24,12 +24,12 @@ use super::pieces::{Piece, PieceGroup, cut_pieces, group_pieces};
 use super::plan::RestorePlan;
 use super::publish::{check_adopted, publish, withdraw};
 use super::writer::Attempt;
+use crate::backup::Backups;
 use crate::backup::error::backup_error;
 use crate::backup::task::TaskKind;
 use crate::catalog::{CatalogData, Descriptor, Draft};
-use crate::jobs::{ClaimedJob, DroppedKeys, JobStatus, JobWrite};
+use crate::jobs::{ClaimedJob, DroppedKeys, JobRunner, JobStatus, JobWrite};
 use crate::kv::{Batch, retry_error, sql};
-use crate::node::SqlNode;
 use crate::schema::CatalogWait;
 
 /// Returns the id of a job's reservation, which another runner may have removed.
@@ -53,11 +53,20 @@ fn file_paths(chain: &Chain) -> BTreeSet<&str> {
     chain.backups().iter().flat_map(|it| &it.files).map(|it| it.path.as_str()).collect()
 }
 
-impl SqlNode {
+/// The runner of restores.
+pub(crate) struct RestoreRunner<'a>(pub(crate) &'a Backups);
+
+impl JobRunner for RestoreRunner<'_> {
+    fn step<'a>(&'a self, job: &'a mut ClaimedJob<'_>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.0.run_restore(job))
+    }
+}
+
+impl Backups {
     /// Runs the next step of a restore.
-    pub(crate) async fn run_restore(self: &Arc<Self>, job: &mut ClaimedJob<'_>) -> Result<()> {
-        job.while_renewing(self.catalog().adopt_latest()).await??;
-        let catalog = self.catalog().pin().await?.data();
+    pub(crate) async fn run_restore(&self, job: &mut ClaimedJob<'_>) -> Result<()> {
+        job.while_renewing(self.node.catalog().adopt_latest()).await??;
+        let catalog = self.node.catalog().pin().await?.data();
         if catalog.reservation_of(job.record.id).is_none() {
             return self.finish_restore(job).await;
         }
@@ -97,7 +106,7 @@ impl SqlNode {
 
     /// Runs one attempt to load the rows from the checkpoint on.
     async fn load_restore(
-        self: &Arc<Self>,
+        &self,
         job: &mut ClaimedJob<'_>,
         plan: &RestorePlan,
         chain: &Chain,
@@ -105,7 +114,7 @@ impl SqlNode {
     ) -> Result<()> {
         let files = file_sizes(chain);
         let (configs, left) = (catalog.span_configs(), (&plan.moves[..], &job.record.next_key));
-        let pieces = cut_pieces(left, &files, &configs, self.limits.restore_piece_bytes)?;
+        let pieces = cut_pieces(left, &files, &configs, self.node.limits.restore_piece_bytes)?;
         let groups = self.task_groups(&pieces, &files, &configs);
         drop(files);
         job.record.total =
@@ -113,8 +122,8 @@ impl SqlNode {
 
         // A leaseholder with older zones could move a range away again.
         let version = job.record.catalog_version;
-        job.while_renewing(self.announce_zones(version)).await?;
-        self.wait_in_job(job, CatalogWait::new(version)).await?;
+        job.while_renewing(self.schema.announce_zones(version)).await?;
+        self.schema.wait_in_job(job, CatalogWait::new(version)).await?;
         set_status(job, "waiting for the new ranges to reach their zones");
         if job.record.passes == 0 {
             job.while_renewing(self.spread_pieces(&pieces, &configs)).await??;
@@ -140,31 +149,31 @@ impl SqlNode {
         files: &[(Key, u64)],
         configs: &SpanConfigs,
     ) -> Vec<PieceGroup<'a>> {
-        let may_join = self.settings.get(CLUSTER_VERSION) >= Version::V0_2;
-        let most = if may_join { self.limits.restore_task_pieces } else { 1 };
-        group_pieces(pieces, files, configs, (most, self.limits.restore_piece_bytes))
+        let may_join = self.node.settings.get(CLUSTER_VERSION) >= Version::V0_2;
+        let most = if may_join { self.node.limits.restore_task_pieces } else { 1 };
+        group_pieces(pieces, files, configs, (most, self.node.limits.restore_piece_bytes))
     }
 
     /// Verifies the indexes and constraints of the loaded tables, from the checkpoint on.
     async fn verify_restore(
-        self: &Arc<Self>,
+        &self,
         job: &mut ClaimedJob<'_>,
         (plan, objects): (&RestorePlan, &[Descriptor]),
         chain: &Chain,
     ) -> Result<()> {
-        if !self.has_version(Version::V0_2).await? {
+        if !self.node.has_version(Version::V0_2).await? {
             let notice = "indexes and constraints are not verified before cluster version 0.2";
             job.record.notices.retain(|it| it != notice);
             job.record.notices.push(notice.to_owned());
             return Ok(());
         }
         set_status(job, "verifying indexes and constraints");
-        let catalog = self.catalog().pin().await?.data();
+        let catalog = self.node.catalog().pin().await?.data();
         check_adopted(&catalog, plan)?;
         let verified = plan.moves.partition_point(|it| it.to < job.record.table);
         let left = (plan.moves.split_at(verified).1, &Key::new());
         let (files, configs) = (file_sizes(chain), catalog.span_configs());
-        let pieces = cut_pieces(left, &files, &configs, self.limits.restore_piece_bytes)?;
+        let pieces = cut_pieces(left, &files, &configs, self.node.limits.restore_piece_bytes)?;
         let restored = Draft::of_descriptors(objects).apply_to(&catalog, catalog.record.next_id);
         self.verify_groups(job, &restored, &self.task_groups(&pieces, &files, &configs)).await
     }
@@ -193,7 +202,7 @@ impl SqlNode {
     }
 
     async fn load_groups(
-        self: &Arc<Self>,
+        &self,
         job: &mut ClaimedJob<'_>,
         plan: &RestorePlan,
         chain: &Chain,
@@ -219,13 +228,13 @@ impl SqlNode {
     }
 
     async fn load_group(
-        self: &Arc<Self>,
+        &self,
         attempt: Attempt,
         plan: &RestorePlan,
         chain: &Chain,
         group: &PieceGroup<'_>,
     ) -> Result<Loaded> {
-        self.timer.yield_now().await;
+        self.node.timer.yield_now().await;
         let files = chain.read_plan(&group.source, plan.at.into()).map_err(backup_error)?;
         if files.files().next().is_none() && !plan.verifies {
             return Ok(Loaded::default());
@@ -254,7 +263,7 @@ impl SqlNode {
         for record in &plan.records {
             let mut batch = Batch::new();
             batch.get(record.key.clone());
-            let expected = sql(self.kv.send(batch, None, None).await)?.value(0)?;
+            let expected = sql(self.node.kv.send(batch, None, None).await)?.value(0)?;
             let value = match &expected {
                 Some(own) => merge_record(record, own)?,
                 None => Some(record.value.clone()),
@@ -270,7 +279,7 @@ impl SqlNode {
         job.save().await?;
         let mut record = job.record.clone();
         (record.is_revertible, record.next_key, record.table) = (false, Key::new(), 0);
-        let published = self.change_catalog_in_parts(Some(job), |snapshot, now| {
+        let published = self.schema.change_catalog_in_parts(Some(job), |snapshot, now| {
             let job = (&record, reservation(snapshot, record.id)?);
             Ok((publish((snapshot, now), job, (plan, objects), &records)?, record.clone()))
         });
@@ -294,7 +303,7 @@ impl SqlNode {
         record.dropped.sort_unstable();
         (record.done, record.total) = (0, record.dropped.len() as u64);
         (record.next_key, record.table, record.backup) = (Key::new(), 0, None);
-        let withdrawn = self.change_catalog_in_parts(Some(job), |snapshot, _| {
+        let withdrawn = self.schema.change_catalog_in_parts(Some(job), |snapshot, _| {
             let change = withdraw(snapshot, reservation(snapshot, record.id)?, plan, has_rows);
             Ok((change, record.clone()))
         });
@@ -312,9 +321,9 @@ impl SqlNode {
             self.record_restore_source(&source, source_end_nanos).await?;
         }
         let version = job.record.catalog_version;
-        job.while_renewing(self.announce_zones(version)).await?;
-        self.wait_in_job(job, CatalogWait::new(version)).await?;
-        self.refresh_settings().await?;
-        self.run_deletion(job).await
+        job.while_renewing(self.schema.announce_zones(version)).await?;
+        self.schema.wait_in_job(job, CatalogWait::new(version)).await?;
+        self.node.refresh_settings().await?;
+        self.schema.run_deletion(job).await
     }
 }

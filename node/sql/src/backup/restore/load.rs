@@ -2,7 +2,6 @@
 //! writes them at the present time. Running it again writes the same values.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use crdb_backup::{Collection, ReadPlan, Row, RowReader};
@@ -16,10 +15,10 @@ use sha2::{Digest as _, Sha256};
 
 use super::keys::{KeyMove, Rekeyer};
 use super::writer::{Attempt, LeasedWriter};
+use crate::backup::Backups;
 use crate::backup::error::backup_error;
 use crate::encoding::remap_row_value;
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 
 /// A task that loads a group of pieces. Sent from `Version::BACKUPS` on.
 #[derive(Message)]
@@ -109,12 +108,9 @@ impl Batches<'_> {
     }
 }
 
-impl SqlNode {
+impl Backups {
     /// Runs a task that loads a group of pieces.
-    pub(in crate::backup) async fn run_load_task(
-        self: &Arc<Self>,
-        task: LoadTask,
-    ) -> Result<Loaded> {
+    pub(in crate::backup) async fn run_load_task(&self, task: LoadTask) -> Result<Loaded> {
         let collection = Collection::decode(&task.collection).map_err(backup_error)?;
         let repository = self.destinations.open(&collection).await.map_err(backup_error)?;
         let tables = task.more_keys.iter().chain([&task.keys]);
@@ -122,11 +118,11 @@ impl SqlNode {
             reader: repository.rows(ReadPlan::decode(&task.files).map_err(backup_error)?),
             window: Vec::new().into_iter(),
             tables: tables.map(|it| (it.from, (it, it.forward()))).collect(),
-            batch_bytes: self.limits.restore_batch_bytes,
+            batch_bytes: self.node.limits.restore_batch_bytes,
             loaded: Loaded::default(),
             fingerprint: task.verified.is_some().then(Fingerprint::default),
         };
-        let mut writer = LeasedWriter::new(self, task.attempt);
+        let mut writer = LeasedWriter::new(&self.node, task.attempt);
         let mut batch = batches.next().await?;
         while !batch.is_empty() {
             self.wait_for_restore_rate(&batch).await;
@@ -151,11 +147,12 @@ impl SqlNode {
     async fn wait_for_restore_rate(&self, batch: &[(Key, Bytes)]) {
         let bytes = batch.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum();
         loop {
-            let rate = self.settings.get(RESTORE_MAX_RATE).0;
-            let admitted = self.restore_limiter.lock().admit(bytes, rate, self.clock.wall_nanos());
+            let rate = self.node.settings.get(RESTORE_MAX_RATE).0;
+            let admitted =
+                self.restore_limiter.lock().admit(bytes, rate, self.node.clock.wall_nanos());
             let Err(wait) = admitted else { return };
             // The setting may change meanwhile.
-            self.timer.sleep(wait.min(self.limits.job_renewal_interval)).await;
+            self.node.timer.sleep(wait.min(self.node.limits.job_renewal_interval)).await;
         }
     }
 
@@ -163,8 +160,10 @@ impl SqlNode {
         let (mut spans, mut fingerprint) = (vec![span], Fingerprint::default());
         while let Some(span) = spans.pop() {
             let mut batch = Batch::new();
-            batch.scan(&span, self.limits.scan_rows, self.limits.scan_bytes, false);
-            for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.into_rows(&mut spans) {
+            batch.scan(&span, self.node.limits.scan_rows, self.node.limits.scan_bytes, false);
+            for row in
+                sql(self.node.kv.send(batch, None, None).await)?.page(0)?.into_rows(&mut spans)
+            {
                 fingerprint.add(&row.key, &row.value);
             }
         }

@@ -31,4 +31,5 @@ mod verify_task;
 mod writer;
 mod zones;
 
+pub(crate) use job::RestoreRunner;
 pub use spec::{RestoreOptions, RestoreSpec, RestoreTargets};

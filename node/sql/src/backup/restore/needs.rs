@@ -4,11 +4,11 @@ use crdb_backup::Collection;
 use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::Result;
 
+use crate::backup::Backups;
 use crate::backup::error::backup_error;
 use crate::catalog::{Descriptor, Need, Object};
-use crate::node::SqlNode;
 
-impl SqlNode {
+impl Backups {
     /// Returns the needs of an unfinished restore, and the collection that it reads.
     pub(in crate::backup) async fn restore_needs(
         &self,

@@ -14,8 +14,8 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 
 use super::pieces::{Piece, PieceGroup};
 use crate::activity::CancelFlag;
+use crate::backup::Backups;
 use crate::kv::{retry_error, sql};
-use crate::node::SqlNode;
 use crate::ranges::admin::{rebalance_range, split_range};
 use crate::ranges::{load, status};
 use crate::schema::is_placed;
@@ -44,17 +44,17 @@ fn split_keys(pieces: &[Piece<'_>], configs: &SpanConfigs, range_bytes: u64) -> 
     keys
 }
 
-impl SqlNode {
+impl Backups {
     /// Returns the leaseholder of a group's first key, which is a node that its zone allows.
     pub(super) async fn worker_for(&self, group: &PieceGroup<'_>) -> Result<NodeId> {
-        let range = sql(status(self, group.target.start.clone(), false).await)?;
+        let range = sql(status(&self.node, group.target.start.clone(), false).await)?;
         range.leaseholder().map(NodeId).ok_or_else(|| retry_error("a range has no leaseholder"))
     }
 
     /// Returns the number of tasks that a restore runs at once.
     pub(super) fn restore_concurrency(&self) -> usize {
-        (1 + self.peers().map_or(0, |peers| peers.nodes().len()))
-            * self.limits.restore_tasks_per_node
+        (1 + self.node.peers().map_or(0, |peers| peers.nodes().len()))
+            * self.node.limits.restore_tasks_per_node
     }
 
     /// Splits the ranges of `pieces`, and spreads them over the nodes that their zones allow.
@@ -63,15 +63,15 @@ impl SqlNode {
         pieces: &[Piece<'_>],
         configs: &SpanConfigs,
     ) -> Result<()> {
-        let keys = split_keys(pieces, configs, self.limits.restore_piece_bytes);
-        let until = self.clock.now().add_nanos(crdb_keys::nanos(SPLIT_EXPIRATION));
+        let keys = split_keys(pieces, configs, self.node.limits.restore_piece_bytes);
+        let until = self.node.clock.now().add_nanos(crdb_keys::nanos(SPLIT_EXPIRATION));
         // From the last, so that a new zone does not move the keys that are still to be split off.
         for key in keys.iter().rev() {
-            split_range(self, key, until).await?;
+            split_range(&self.node, key, until).await?;
         }
         let cancel = CancelFlag::new();
-        let moves = stream::iter(keys).map(|key| rebalance_range(self, key, &cancel).boxed());
-        moves.buffer_unordered(self.limits.scatter_concurrency).try_collect().await
+        let moves = stream::iter(keys).map(|key| rebalance_range(&self.node, key, &cancel).boxed());
+        moves.buffer_unordered(self.node.limits.scatter_concurrency).try_collect().await
     }
 
     /// Waits until no range of `pieces` has a replica that its constraints exclude. Fails with
@@ -83,15 +83,15 @@ impl SqlNode {
         configs: &SpanConfigs,
         is_strict: bool,
     ) -> Result<()> {
-        let Some(peers) = self.peers() else { return Ok(()) };
+        let Some(peers) = self.node.peers() else { return Ok(()) };
         let is_constrained = |it: &&Piece<'_>| configs.at(&it.target.start).excludes_stores();
         let mut left: Vec<&Piece<'_>> = pieces.iter().filter(is_constrained).collect();
         left.sort_by_key(|it| &it.target.start);
-        let mut progressed = self.clock.wall_nanos();
+        let mut progressed = self.node.clock.wall_nanos();
         while let Some((first, last)) = left.first().zip(left.last()) {
             let all = Span::new(first.target.start.clone(), last.target.end.clone());
             let (ranges, stores, before) =
-                (load(self, &all, false).await?, peers.stores(), left.len());
+                (load(&self.node, &all, false).await?, peers.stores(), left.len());
             left.retain(|piece| {
                 let config = configs.at(&piece.target.start);
                 let mut usable = stores.iter().filter(|it| !it.decommissioning).peekable();
@@ -102,11 +102,13 @@ impl SqlNode {
             });
             let Some(waiting) = left.first() else { break };
             if left.len() < before {
-                progressed = self.clock.wall_nanos();
-            } else if self.catalog().elapsed_since(progressed) > self.limits.placement_wait {
+                progressed = self.node.clock.wall_nanos();
+            } else if self.node.catalog().elapsed_since(progressed)
+                > self.node.limits.placement_wait
+            {
                 return Err(not_placed_error(&waiting.keys.name));
             }
-            self.pause_job(progressed).await;
+            self.node.jobs.pause_job(progressed).await;
         }
         Ok(())
     }

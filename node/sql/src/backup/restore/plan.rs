@@ -11,8 +11,8 @@ use prost::Message;
 
 use super::keys::KeyMove;
 use super::zones::Zones;
+use crate::backup::Backups;
 use crate::catalog::{Descriptor, decode_stored, encode_stored};
-use crate::node::SqlNode;
 
 const WHAT: &str = "plan of a restore";
 
@@ -100,10 +100,10 @@ impl RestorePlan {
     }
 }
 
-impl SqlNode {
+impl Backups {
     /// Reads a small plan, or only `parts` and `source_cluster` of a large one.
     pub(super) async fn read_first_detail(&self, job: i64) -> Result<RestorePlan> {
-        decode_stored(&self.job_detail(job, 0).await?, WHAT)
+        decode_stored(&self.node.jobs.job_detail(job, 0).await?, WHAT)
     }
 
     pub(super) async fn read_restore_plan(&self, job: i64) -> Result<RestorePlan> {
@@ -113,7 +113,7 @@ impl SqlNode {
         }
         let mut encoded = Vec::new();
         for part in 1..=first.parts {
-            encoded.extend_from_slice(&self.job_detail(job, part).await?);
+            encoded.extend_from_slice(&self.node.jobs.job_detail(job, part).await?);
         }
         decode_stored(&encoded, WHAT)
     }
@@ -124,8 +124,8 @@ impl SqlNode {
         for bytes in &plan.objects {
             objects.push(Descriptor::decode(bytes)?);
             decoded += bytes.len();
-            if decoded > self.limits.catalog_part_bytes {
-                self.timer.yield_now().await;
+            if decoded > self.node.limits.catalog_part_bytes {
+                self.node.timer.yield_now().await;
                 decoded = 0;
             }
         }

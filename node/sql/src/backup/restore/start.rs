@@ -20,12 +20,12 @@ use super::rename::NAME_BYTES_MAX;
 use super::select::{Selection, select};
 use super::spec::{RestoreSpec, RestoreTargets};
 use super::zones::{Locality, Zones, check_localities, final_zones};
+use crate::backup::Backups;
 use crate::backup::error::backup_error;
 use crate::backup::spans::SpanSet;
 use crate::catalog::role::{RoleId, undefined_role};
 use crate::catalog::{CatalogData, Descriptor, Need, Object, Rights, Snapshot, denied};
 use crate::jobs::{JobKind, JobRecord};
-use crate::node::SqlNode;
 use crate::schema::Change;
 
 fn invalid(message: &str) -> SqlError {
@@ -98,7 +98,7 @@ struct Source<'a> {
     recovery_epoch: u64,
 }
 
-impl SqlNode {
+impl Backups {
     /// Checks a restore against the backup and the catalog, and creates its job, which any node may
     /// then claim. Does nothing if the job exists. The caller has checked the privileges of `user`,
     /// except that for the option `grants`.
@@ -106,33 +106,28 @@ impl SqlNode {
     /// # Errors
     /// The backup cannot be read, does not cover the time or the objects, or is of a newer cluster
     /// version; a name is taken; or a restored object needs one that is not restored.
-    pub async fn start_restore(
-        self: &Arc<Self>,
-        job_id: i64,
-        user: &str,
-        spec: RestoreSpec,
-    ) -> Result<()> {
-        let role = self.catalog().pin().await?.roles.find(user).map(|it| it.id);
+    pub async fn start_restore(&self, job_id: i64, user: &str, spec: RestoreSpec) -> Result<()> {
+        let role = self.node.catalog().pin().await?.roles.find(user).map(|it| it.id);
         let role = role.ok_or_else(|| undefined_role(user))?;
         Box::pin(self.start_restore_as(job_id, (user, role), spec)).await
     }
 
     /// Like [`Self::start_restore`], with the role whose privileges the caller has checked.
     pub(crate) async fn start_restore_as(
-        self: &Arc<Self>,
+        &self,
         job_id: i64,
         (user, role): (&str, RoleId),
         spec: RestoreSpec,
     ) -> Result<()> {
-        self.require_version(Version::BACKUPS, "restores").await?;
+        self.node.require_version(Version::BACKUPS, "restores").await?;
         check_options(&spec)?;
-        if self.read_job(job_id).await?.is_some() {
+        if self.node.jobs.read_job(job_id).await?.is_some() {
             return Ok(());
         }
         let repository = self.destinations.open(&spec.collection).await.map_err(backup_error)?;
         let (chain, at, notices) = Box::pin(self.resolve_restore(&repository, &spec)).await?;
         let (_, backup) = chain.backup_at(at).map_err(backup_error)?;
-        let (needed, active) = (backup.cluster_version, self.settings.get(CLUSTER_VERSION));
+        let (needed, active) = (backup.cluster_version, self.node.settings.get(CLUSTER_VERSION));
         if needed > active {
             let message = format!(
                 "the backup is of cluster version {needed}, and this cluster is at {active}"
@@ -151,14 +146,14 @@ impl SqlNode {
         let (spec, chain) = (&spec, &chain);
         let source =
             Source { spec, chain, backup, at, newest, system, catalog, selection, recovery_epoch };
-        let localities = self.node_localities().await?;
-        let created = Box::pin(self.change_catalog_in_parts(None, |snapshot, now| {
+        let localities = self.schema.node_localities().await?;
+        let created = Box::pin(self.schema.change_catalog_in_parts(None, |snapshot, now| {
             let job = JobRecord::new(job_id, JobKind::Restore, spec.description.clone(), user, now);
             self.first_version(snapshot, &source, job.of_role(snapshot), role, &localities)
         }));
         match created.await {
             // Another call has created the job meanwhile, and so has taken the names.
-            Err(_) if matches!(self.read_job(job_id).await, Ok(Some(_))) => Ok(()),
+            Err(_) if matches!(self.node.jobs.read_job(job_id).await, Ok(Some(_))) => Ok(()),
             outcome => outcome,
         }
     }
@@ -201,7 +196,7 @@ impl SqlNode {
             },
             verifies: spec.options.verify,
             skips_localities_check: spec.options.skip_localities_check,
-            lease_nanos: crdb_keys::nanos(self.limits.restore_write_lease),
+            lease_nanos: crdb_keys::nanos(self.node.limits.restore_write_lease),
             parts: 0,
             source_cluster: matches!(spec.targets, RestoreTargets::Cluster)
                 .then(|| backup.cluster_id.clone()),
@@ -212,13 +207,13 @@ impl SqlNode {
         check_covered(&plan.moves, &backup.spans)?;
         check_destinations(source, &plan.moves)?;
         stage((target, &mut change), job.id, &assignment, &zones);
-        let may_divide = self.settings.get(CLUSTER_VERSION) >= Version::V0_2;
-        let part_bytes = if may_divide { self.limits.catalog_part_bytes } else { usize::MAX };
+        let may_divide = self.node.settings.get(CLUSTER_VERSION) >= Version::V0_2;
+        let part_bytes = if may_divide { self.node.limits.catalog_part_bytes } else { usize::MAX };
         change.writes.extend(plan.writes(job.id, part_bytes));
         // These come first, so that the limit drops others.
         notices.splice(..0, assignment.view_warnings(catalog, target));
-        if let Some(more @ 1..) = notices.len().checked_sub(self.limits.restore_notices) {
-            notices.truncate(self.limits.restore_notices);
+        if let Some(more @ 1..) = notices.len().checked_sub(self.node.limits.restore_notices) {
+            notices.truncate(self.node.limits.restore_notices);
             notices.push(format!("{more} more notices are left out"));
         }
         (job.notices, job.is_revertible) = (notices, true);

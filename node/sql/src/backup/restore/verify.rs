@@ -13,11 +13,11 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use super::pieces::{Piece, PieceGroup};
 use super::select::{place_of, used_enums};
 use super::verify_task::{Verified, VerifyTask, inconsistent_error};
+use crate::backup::Backups;
 use crate::backup::task::TaskKind;
 use crate::catalog::elements::Validity;
 use crate::catalog::{CatalogData, Descriptor, TableDesc};
 use crate::jobs::ClaimedJob;
-use crate::node::SqlNode;
 
 /// Returns a table without its comments, and without the constraints that old rows may violate.
 fn verified_form(table: &TableDesc) -> TableDesc {
@@ -81,11 +81,11 @@ fn check_sums(catalog: &CatalogData, sums: EntrySums) -> Result<()> {
     Ok(())
 }
 
-impl SqlNode {
+impl Backups {
     /// Verifies `groups`, which cover whole tables of `catalog`, and records each complete table as
     /// the job's checkpoint.
     pub(super) async fn verify_groups(
-        self: &Arc<Self>,
+        &self,
         job: &mut ClaimedJob<'_>,
         catalog: &CatalogData,
         groups: &[PieceGroup<'_>],
@@ -113,10 +113,11 @@ impl SqlNode {
 
     fn add_notices(&self, kept: &mut Vec<String>, new: Vec<String>) {
         for notice in new {
-            let notice = match kept.len() < self.limits.restore_notices || kept.contains(&notice) {
-                true => notice,
-                false => "more check constraints are not verified".to_owned(),
-            };
+            let notice =
+                match kept.len() < self.node.limits.restore_notices || kept.contains(&notice) {
+                    true => notice,
+                    false => "more check constraints are not verified".to_owned(),
+                };
             if !kept.contains(&notice) {
                 kept.push(notice);
             }
@@ -124,14 +125,14 @@ impl SqlNode {
     }
 
     async fn verify_group(
-        self: &Arc<Self>,
+        &self,
         catalog: &CatalogData,
         group: &PieceGroup<'_>,
     ) -> Result<Vec<Verified>> {
         let worker = self.worker_for(group).await?;
         let (mut left, mut results) = (group.pieces, Vec::new());
         while !left.is_empty() {
-            let task = next_task(catalog, &mut left, self.limits.catalog_part_bytes);
+            let task = next_task(catalog, &mut left, self.node.limits.catalog_part_bytes);
             results.push(self.run_task(worker, TaskKind::Verify, &task).await?);
         }
         Ok(results)

@@ -12,11 +12,11 @@ use prost::Message;
 
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::analyze::verified_rules;
+use crate::backup::Backups;
 use crate::catalog::{CatalogData, TableDesc};
 use crate::context::SessionInfo;
 use crate::exec::{ExecCtx, StatementTxn, Verifier};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 
 /// A task that verifies pieces. Sent from `Version::V0_2` on.
 #[derive(Message)]
@@ -64,12 +64,9 @@ pub(super) fn inconsistent_error(catalog: &CatalogData, table: &TableDesc, why: 
     )
 }
 
-impl SqlNode {
+impl Backups {
     /// Runs a task that verifies pieces.
-    pub(in crate::backup) async fn run_verify_task(
-        self: &Arc<Self>,
-        task: VerifyTask,
-    ) -> Result<Verified> {
+    pub(in crate::backup) async fn run_verify_task(&self, task: VerifyTask) -> Result<Verified> {
         let catalog = CatalogData::from_descriptors(&task.descriptors)?;
         let mut verified = Verified::default();
         for span in task.spans {
@@ -96,8 +93,8 @@ impl SqlNode {
         let (mut spans, mut count) = (vec![span], 0);
         while let Some(span) = spans.pop() {
             let mut batch = Batch::new();
-            batch.count(&span, self.limits.scan_rows);
-            let (keys, rest) = sql(self.kv.send(batch, None, None).await)?.count(0)?;
+            batch.count(&span, self.node.limits.scan_rows);
+            let (keys, rest) = sql(self.node.kv.send(batch, None, None).await)?.count(0)?;
             count += keys;
             rest.push_onto(&mut spans);
         }
@@ -106,20 +103,21 @@ impl SqlNode {
 
     /// Verifies the rows in a span. Nothing writes them, so each chunk may have its own timestamp.
     async fn verify_span(
-        self: &Arc<Self>,
+        &self,
         catalog: &Arc<CatalogData>,
         table: &Arc<TableDesc>,
         span: Span,
         verified: &mut Verified,
     ) -> Result<()> {
-        let info = SessionInfo::of_job(self, Arc::clone(catalog));
+        let info = SessionInfo::of_job(&self.node, Arc::clone(catalog));
         let (rules, notices) = verified_rules(&info, catalog, table)?;
         verified.notices.extend(notices);
         let (cancel, write_flag) = (CancelFlag::new(), WriteFlag::default());
         let (mut spans, mut verifier) = (vec![span], Verifier::new(&rules));
         while !spans.is_empty() {
-            let mut kv = self.txns.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
-            let txn = StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout);
+            let mut kv =
+                self.node.txns.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
+            let txn = StatementTxn::new(&mut kv, true, self.node.limits.job_lock_timeout);
             let mut ctx = ExecCtx::new(&info, &[], &cancel, &write_flag, txn);
             Box::pin(verifier.verify_rows(&mut ctx, &mut spans)).await?;
             if let Some(problem) = verifier.problems.drain(..).find(|it| it.fails_restore()) {

@@ -4,7 +4,7 @@
 //! job's record and found its attempt running. Its batches carry the end of the lease as their
 //! deadline.
 //!
-//! Invariant: once the record has ended an attempt and [`SqlNode::outlast_write_leases`] has
+//! Invariant: once the record has ended an attempt and [`NodeRuntime::outlast_write_leases`] has
 //! returned, no write of that attempt takes effect, however long it was delayed.
 
 use std::time::Duration;
@@ -15,10 +15,11 @@ use crdb_kv::SendError;
 use crdb_value::{Result, SqlError, SqlState};
 use prost::Message;
 
+use crate::backup::Backups;
 use crate::jobs::JobStatus;
 use crate::kv::{Batch, retry_error, sql, to_sql_error};
-use crate::node::SqlNode;
 use crate::ranges::status;
+use crate::runtime::NodeRuntime;
 
 /// One attempt of a job to load its rows. Sent from `Version::BACKUPS` on.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -34,7 +35,7 @@ pub(super) struct Attempt {
 
 /// A writer of rows in key order.
 pub(super) struct LeasedWriter<'a> {
-    node: &'a SqlNode,
+    node: &'a NodeRuntime,
     attempt: Attempt,
     /// The start of the current lease.
     leased_at: Option<Timestamp>,
@@ -43,7 +44,7 @@ pub(super) struct LeasedWriter<'a> {
 }
 
 impl<'a> LeasedWriter<'a> {
-    pub(super) fn new(node: &'a SqlNode, attempt: Attempt) -> Self {
+    pub(super) fn new(node: &'a NodeRuntime, attempt: Attempt) -> Self {
         Self { node, attempt, leased_at: None, range_end: Key::new() }
     }
 
@@ -53,7 +54,7 @@ impl<'a> LeasedWriter<'a> {
         if let Some(start) = self.leased_at.filter(|it| now < it.add_nanos(lease_nanos / 2)) {
             return Ok(start.add_nanos(lease_nanos));
         }
-        match self.node.read_job(job).await? {
+        match self.node.jobs.read_job(job).await? {
             Some((record, _))
                 if record.status() == JobStatus::Running && record.passes == number =>
             {
@@ -96,15 +97,16 @@ impl<'a> LeasedWriter<'a> {
     }
 }
 
-impl SqlNode {
+impl Backups {
     /// Waits until all write leases that began before the call have ended on every node's clock.
     pub(super) async fn outlast_write_leases(&self, lease_nanos: u64) {
         // A worker's clock may be ahead of this one, and a leaseholder's behind it.
-        let margin = 2 * crdb_keys::nanos(self.clock.max_offset());
-        let end = self.clock.now().add_nanos(lease_nanos.saturating_add(margin)).wall_nanos;
-        while let Some(left) = end.checked_sub(self.clock.wall_nanos()) {
-            self.timer
-                .sleep(Duration::from_nanos(left + 1).min(self.limits.job_renewal_interval))
+        let margin = 2 * crdb_keys::nanos(self.node.clock.max_offset());
+        let end = self.node.clock.now().add_nanos(lease_nanos.saturating_add(margin)).wall_nanos;
+        while let Some(left) = end.checked_sub(self.node.clock.wall_nanos()) {
+            self.node
+                .timer
+                .sleep(Duration::from_nanos(left + 1).min(self.node.limits.job_renewal_interval))
                 .await;
         }
     }

@@ -7,12 +7,12 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::decide::next_time;
 use super::record::{FormerPassphrase, Schedule};
 use crate::audit::AuditEvent;
+use crate::backup::Backups;
 use crate::backup::error::backup_error;
 use crate::backup::protection::Protection;
 use crate::catalog::{Rights, decode_stored, encode_stored};
 use crate::kv::retry_error;
 use crate::limits::Limits;
-use crate::node::SqlNode;
 
 impl Schedule {
     pub(crate) fn set_recurrence(&mut self, cron: String, now: u64) -> Result<()> {
@@ -79,7 +79,7 @@ impl Schedule {
     }
 }
 
-impl SqlNode {
+impl Backups {
     /// Stores the changes from `old` to `new`, and returns the result.
     pub(crate) async fn alter_schedule(
         &self,
@@ -92,10 +92,10 @@ impl SqlNode {
             && old.uris.len() > 1
             && !has_moved
             && self.has_unreadable_chain(new).await?;
-        let (now, before) = (self.clock.wall_nanos(), old.definition());
+        let (now, before) = (self.node.clock.wall_nanos(), old.definition());
         let edit = |it: &mut Schedule| {
             if it.definition() == before {
-                it.adopt((old, new), has_moved, now, &self.limits);
+                it.adopt((old, new), has_moved, now, &self.node.limits);
                 if has_left_files {
                     (it.state.next_full_nanos, it.state.next_audit_nanos) = (now, 0);
                 }
@@ -108,14 +108,16 @@ impl SqlNode {
         }
         // The next run may now be later than the last one has provided for.
         let expires = Some(now.saturating_add(altered.protection_nanos(now)));
-        self.edit_key(layout::protection_key(old.id), None, |stored| {
-            let Some(stored) = stored else { return Ok(None) };
-            let mut protection: Protection = decode_stored(stored, "protected timestamp")?;
-            let live = protection.expires_nanos.filter(|it| *it > now);
-            protection.expires_nanos = live.map_or(protection.expires_nanos, |_| live.max(expires));
-            Ok(Some(encode_stored(&protection)))
-        })
-        .await?;
+        self.node
+            .edit_key(layout::protection_key(old.id), None, |stored| {
+                let Some(stored) = stored else { return Ok(None) };
+                let mut protection: Protection = decode_stored(stored, "protected timestamp")?;
+                let live = protection.expires_nanos.filter(|it| *it > now);
+                protection.expires_nanos =
+                    live.map_or(protection.expires_nanos, |_| live.max(expires));
+                Ok(Some(encode_stored(&protection)))
+            })
+            .await?;
         Ok(altered)
     }
 

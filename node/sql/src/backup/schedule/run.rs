@@ -19,10 +19,9 @@ use super::record::Schedule;
 use crate::audit::{Actor, AuditEvent};
 use crate::backup::error::backup_error;
 use crate::backup::spec::{BackupMode, BackupSpec, KeepProtected};
+use crate::backup::{BackupStatus, Backups};
 use crate::catalog::{CatalogData, Rights, denied, encode_stored};
-use crate::jobs::{BackupStatus, JobStatus};
-use crate::node::SqlNode;
-use crate::schema::is_transient;
+use crate::jobs::{JobStatus, is_transient};
 
 const OWNER_DROPPED: &str =
     "the owner of the schedule was dropped; an admin who alters the schedule becomes its owner";
@@ -62,7 +61,7 @@ pub struct BackupHealth {
     pub stalest_restorable_nanos: Option<u64>,
 }
 
-impl SqlNode {
+impl Backups {
     /// Reads the state of the cluster's backups.
     pub async fn backup_health(&self) -> Result<BackupHealth> {
         let (status, schedules) = (self.backup_status().await?, self.schedules().await?);
@@ -83,7 +82,7 @@ impl SqlNode {
     /// Advances every schedule by one decision, and returns the steps that are left to this node.
     pub async fn poll_schedules(&self) -> Result<Vec<ScheduleTask>> {
         let mut tasks = Vec::new();
-        if self.settings.get(CLUSTER_VERSION) < Version::BACKUPS {
+        if self.node.settings.get(CLUSTER_VERSION) < Version::BACKUPS {
             return Ok(tasks);
         }
         for (schedule, stored) in self.stored_schedules().await? {
@@ -105,21 +104,23 @@ impl SqlNode {
             Some(run) => self.job_state(run.job).await?,
             None => JobState::Missing,
         };
-        let (now, new_job) = (self.clock.wall_nanos(), self.env.unique_row_id());
+        let (now, new_job) = (self.node.clock.wall_nanos(), self.node.env.unique_row_id());
         let before = schedule.state.clone();
-        let step = schedule.decide(&Observed { now, job, new_job, limits: &self.limits });
-        let step = step.or_else(|| schedule.decide_audit(now, &self.limits));
+        let step = schedule.decide(&Observed { now, job, new_job, limits: &self.node.limits });
+        let step = step.or_else(|| schedule.decide_audit(now, &self.node.limits));
         if schedule.state != before {
             let (key, value) = (layout::schedule_key(schedule.id), encode_stored(&schedule));
-            if !self.replace_key(key, Some(stored), Some(value), None).await? {
+            if !self.node.replace_key(key, Some(stored), Some(value), None).await? {
                 return Ok(None);
             }
         }
         match step {
-            Some(Step::Cancel(job)) => match self.control_job(job, JobCommand::Cancel).await {
-                Err(error) if error.code == SqlState::OBJECT_NOT_IN_STATE => {}
-                outcome => outcome?,
-            },
+            Some(Step::Cancel(job)) => {
+                match self.node.jobs.control_job(job, JobCommand::Cancel).await {
+                    Err(error) if error.code == SqlState::OBJECT_NOT_IN_STATE => {}
+                    outcome => outcome?,
+                }
+            }
             Some(Step::CountFailure(job)) => self.record_backup_failure(job).await?,
             step => return Ok(step.map(|step| ScheduleTask { schedule, step })),
         }
@@ -127,7 +128,9 @@ impl SqlNode {
     }
 
     async fn job_state(&self, id: i64) -> Result<JobState> {
-        let Some((job, _)) = self.read_job(id).await? else { return Ok(JobState::Missing) };
+        let Some((job, _)) = self.node.jobs.read_job(id).await? else {
+            return Ok(JobState::Missing);
+        };
         Ok(match (job.failure(), job.status(), job.backup) {
             (Some(error), ..) => JobState::Failed(error.message.clone()),
             (None, JobStatus::Succeeded, Some(backup)) => {
@@ -138,13 +141,13 @@ impl SqlNode {
     }
 
     /// Takes a step, and records its failure in the schedule.
-    pub async fn run_schedule_task(self: &Arc<Self>, task: ScheduleTask) -> Result<()> {
+    pub async fn run_schedule_task(&self, task: ScheduleTask) -> Result<()> {
         let ScheduleTask { schedule, step } = task;
         match step {
             Step::Launch(job) => {
                 let Err(error) = Box::pin(self.launch(&schedule, job)).await else { return Ok(()) };
                 // Another node may have created the job meanwhile.
-                if self.read_job(job).await?.is_some() {
+                if self.node.jobs.read_job(job).await?.is_some() {
                     return Ok(());
                 }
                 let is_current = |it: &Schedule| it.state.run.is_some_and(|run| run.job == job);
@@ -159,7 +162,7 @@ impl SqlNode {
                 }
                 let fail = |it: &mut Schedule| {
                     if is_current(it) {
-                        it.fail(&error.message, self.clock.wall_nanos(), &self.limits);
+                        it.fail(&error.message, self.node.clock.wall_nanos(), &self.node.limits);
                     }
                 };
                 self.edit_schedule(schedule.id, None, fail).await?;
@@ -179,12 +182,17 @@ impl SqlNode {
             }
             Step::Audit(chains) => {
                 let outcome = Box::pin(self.read_timeline(&schedule, &chains)).await;
-                let (expected, now) = (schedule.state.last_success_nanos, self.clock.wall_nanos());
-                let catalog = self.catalog().pin().await?.data();
+                let (expected, now) =
+                    (schedule.state.last_success_nanos, self.node.clock.wall_nanos());
+                let catalog = self.node.catalog().pin().await?.data();
                 let record = |it: &mut Schedule| {
                     match &outcome {
                         Ok(timeline) => {
-                            it.record_audit((&chains, timeline), expected, (now, &self.limits));
+                            it.record_audit(
+                                (&chains, timeline),
+                                expected,
+                                (now, &self.node.limits),
+                            );
                         }
                         Err(error) => it.state.audit_error = Some(error.message.clone()),
                     }
@@ -201,7 +209,7 @@ impl SqlNode {
 
     /// Resolves a schedule's collection with the current privileges of its owner.
     async fn authorize_schedule(&self, it: &Schedule) -> Result<(Arc<CatalogData>, Collection)> {
-        let catalog = self.catalog().pin().await?.data();
+        let catalog = self.node.catalog().pin().await?.data();
         if catalog.roles.by_id(it.owner).is_none() {
             return Err(denied(OWNER_DROPPED));
         }
@@ -233,10 +241,11 @@ impl SqlNode {
         Ok(self.open_collection(collection).await?.with_former_passphrases(former))
     }
 
-    async fn launch(self: &Arc<Self>, schedule: &Schedule, job: i64) -> Result<()> {
+    async fn launch(&self, schedule: &Schedule, job: i64) -> Result<()> {
         let (catalog, collection) = self.authorize_schedule(schedule).await?;
         let needs_protection = schedule.revision_history || schedule.full_recurrence.is_some();
-        let nanos = needs_protection.then(|| schedule.protection_nanos(self.clock.wall_nanos()));
+        let nanos =
+            needs_protection.then(|| schedule.protection_nanos(self.node.clock.wall_nanos()));
         let duration = Duration::from_nanos(nanos.unwrap_or_default());
         let spec = BackupSpec {
             description: schedule.command.clone(),
@@ -256,13 +265,13 @@ impl SqlNode {
         AuditEvent::new("scheduled_backup", Actor { user: owner.clone(), ..Actor::default() })
             .with("Statement", &schedule.command)
             .with("JobID", job.to_string())
-            .log(self);
+            .log(&self.node);
         self.start_backup(job, &owner, spec).await
     }
 
     /// Deletes the `expired` chains, and lists in `gone` those that the collection no longer has.
     async fn prune_own_chains(
-        self: &Arc<Self>,
+        &self,
         schedule: &Schedule,
         expired: &[String],
         gone: &mut Vec<String>,
@@ -270,9 +279,9 @@ impl SqlNode {
         let (_, collection) = self.authorize_schedule(schedule).await?;
         let repository = self.open_own_chains(schedule, &collection).await?;
         let retention = schedule.retention_nanos.unwrap_or(u64::MAX);
-        let keep_from = Timestamp::new(self.clock.wall_nanos().saturating_sub(retention), 0);
+        let keep_from = Timestamp::new(self.node.clock.wall_nanos().saturating_sub(retention), 0);
         let known = &Vec::from_iter(schedule.state.own_chains.iter().map(|it| it.name.clone()));
-        let (cluster_id, series) = (&self.env.cluster_id, &schedule.series());
+        let (cluster_id, series) = (&self.node.env.cluster_id, &schedule.series());
         let active_jobs = &self.active_job_ids().await?;
         let own = Retained::Series { cluster_id, series, known, active_jobs };
         let deletion = repository.plan_prune(own, keep_from).await.map_err(backup_error)?;
@@ -311,13 +320,13 @@ impl SqlNode {
         id: i64,
         work: impl Future<Output = Result<()>>,
     ) -> Result<()> {
-        let (mut work, delay) = (Box::pin(work), nanos(self.limits.schedule_retry_delay));
+        let (mut work, delay) = (Box::pin(work), nanos(self.node.limits.schedule_retry_delay));
         loop {
-            let pause = self.timer.sleep(self.limits.job_renewal_interval);
+            let pause = self.node.timer.sleep(self.node.limits.job_renewal_interval);
             if let Either::Left((outcome, _)) = select(&mut work, pause).await {
                 return outcome;
             }
-            let now = self.clock.wall_nanos();
+            let now = self.node.clock.wall_nanos();
             let postpone = |it: &mut Schedule| {
                 if it.state.next_prune_nanos < now + delay / 2 {
                     it.state.next_prune_nanos = now + delay;

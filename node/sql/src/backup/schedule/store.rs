@@ -10,10 +10,10 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::decide::next_time;
 use super::record::Schedule;
 use crate::audit::AuditEvent;
+use crate::backup::Backups;
 use crate::backup::error::backup_error;
 use crate::catalog::{Need, Rights, decode_stored, encode_stored};
 use crate::kv::{Batch, retry_error, sql};
-use crate::node::SqlNode;
 
 const HOUR_NANOS: u64 = 3_600_000_000_000;
 
@@ -46,7 +46,7 @@ impl Schedule {
     }
 }
 
-impl SqlNode {
+impl Backups {
     /// Lists the schedules, oldest first.
     pub(crate) async fn schedules(&self) -> Result<Vec<Schedule>> {
         Ok(self.stored_schedules().await?.into_iter().map(|(schedule, _)| schedule).collect())
@@ -57,8 +57,10 @@ impl SqlNode {
         let (mut spans, mut all) = (vec![layout::schedule_span()], Vec::new());
         while let Some(span) = spans.pop() {
             let mut batch = Batch::new();
-            batch.scan(&span, self.limits.scan_rows, self.limits.scan_bytes, false);
-            for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.into_rows(&mut spans) {
+            batch.scan(&span, self.node.limits.scan_rows, self.node.limits.scan_bytes, false);
+            for row in
+                sql(self.node.kv.send(batch, None, None).await)?.page(0)?.into_rows(&mut spans)
+            {
                 all.push((decode_stored(&row.value, "schedule")?, row.value));
             }
         }
@@ -72,26 +74,26 @@ impl SqlNode {
         is_same: &(dyn Fn(&Schedule) -> bool + Sync),
         event: &AuditEvent,
     ) -> Result<bool> {
-        self.require_version(Version::BACKUPS, "schedules").await?;
-        for _ in 0..self.limits.schema_change_tries {
+        self.node.require_version(Version::BACKUPS, "schedules").await?;
+        for _ in 0..self.node.limits.schema_change_tries {
             // Read before the list, so that the write fails if the list has missed a schedule.
             let mut batch = Batch::new();
             batch.get(layout::newest_schedule_key());
-            let newest = sql(self.kv.send(batch, None, None).await)?.value(0)?;
+            let newest = sql(self.node.kv.send(batch, None, None).await)?.value(0)?;
             let all = self.schedules().await?;
             if all.iter().any(is_same) {
                 return Ok(false);
             }
-            if all.len() >= self.limits.schedules {
+            if all.len() >= self.node.limits.schedules {
                 let message =
-                    format!("a cluster can have at most {} schedules", self.limits.schedules);
+                    format!("a cluster can have at most {} schedules", self.node.limits.schedules);
                 return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
             }
             let mut batch = Batch::new();
             let id = Bytes::copy_from_slice(&schedule.id.to_be_bytes());
             batch.conditional_put(layout::newest_schedule_key(), id, newest);
             batch.put(layout::schedule_key(schedule.id), encode_stored(schedule));
-            if self.send_conditional(batch, Some(event)).await? {
+            if self.node.send_conditional(batch, Some(event)).await? {
                 return Ok(true);
             }
         }
@@ -105,13 +107,14 @@ impl SqlNode {
         event: Option<&AuditEvent>,
         edit: impl Fn(&mut Schedule),
     ) -> Result<()> {
-        self.edit_key(layout::schedule_key(id), event, |stored| {
-            let mut schedule =
-                decode_stored(stored.ok_or_else(|| undefined_schedule(id))?, "schedule")?;
-            edit(&mut schedule);
-            Ok(Some(encode_stored(&schedule)))
-        })
-        .await
+        self.node
+            .edit_key(layout::schedule_key(id), event, |stored| {
+                let mut schedule =
+                    decode_stored(stored.ok_or_else(|| undefined_schedule(id))?, "schedule")?;
+                edit(&mut schedule);
+                Ok(Some(encode_stored(&schedule)))
+            })
+            .await
     }
 
     /// Returns a schedule, which must be of a role whose privileges the user has.
@@ -148,11 +151,11 @@ impl SqlNode {
     async fn drop_schedule(&self, schedule: &Schedule, event: &AuditEvent) -> Result<()> {
         if let Some(run) = schedule.state.run {
             // A job that can no longer be canceled removes its protection itself.
-            drop(self.control_job(run.job, JobCommand::Cancel).await);
+            drop(self.node.jobs.control_job(run.job, JobCommand::Cancel).await);
         }
         let mut batch = Batch::new();
         batch.delete(layout::schedule_key(schedule.id));
         batch.delete(layout::protection_key(schedule.id));
-        self.send_audited(batch, Some(event)).await
+        self.node.send_audited(batch, Some(event)).await
     }
 }

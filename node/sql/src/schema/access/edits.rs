@@ -17,7 +17,7 @@ use crate::catalog::{
     TableDesc,
 };
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
+use crate::schema::SchemaChanger;
 use crate::schema::change::{Change, Decision};
 use crate::schema::publish::Applied;
 
@@ -204,7 +204,7 @@ impl<'a> AccessEdits<'a> {
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Applies `edit`, unless it changes nothing. Outside a transaction of `session`, waits until
     /// all nodes know the result.
     pub(super) async fn change_access<T>(
@@ -214,11 +214,11 @@ impl SqlNode {
         rights: &(dyn Fn(&Snapshot) -> Result<Rights> + Sync),
         edit: &(dyn Fn(&mut AccessEdits<'_>) -> Result<T> + Sync),
     ) -> Result<AccessOutcome<T>> {
-        self.require_version(Version::ACCESS_CONTROL, "users and privileges").await?;
-        let has_schemas = self.has_version(Version::MIGRATIONS).await?;
-        let has_backups = self.has_version(Version::BACKUPS).await?;
+        self.node.require_version(Version::ACCESS_CONTROL, "users and privileges").await?;
+        let has_schemas = self.node.has_version(Version::MIGRATIONS).await?;
+        let has_backups = self.node.has_version(Version::BACKUPS).await?;
         let version_error =
-            self.require_version(Version::V0_2, "these roles and privileges").await.err();
+            self.node.require_version(Version::V0_2, "these roles and privileges").await.err();
         let decide = |snapshot: &Snapshot, now| {
             let mut edits = AccessEdits::new(snapshot, rights(snapshot)?, has_schemas, has_backups);
             edits.version_error.clone_from(&version_error);
@@ -237,7 +237,7 @@ impl SqlNode {
             let ChangedNames { objects, roles } = ChangedNames::of(snapshot, &change.writes)?;
             let roles = roles.into_iter().chain(named);
             let event = event.with_list("Objects", objects).with_list("Roles", roles);
-            change.record(self, &event);
+            change.record(&self.node, &event);
             Ok(Decision::Publish(change, (outcome, Some(event))))
         };
         let ((outcome, event), applied) = match session {
@@ -249,9 +249,9 @@ impl SqlNode {
         match (event, session.and_then(SessionInfo::schema_txn)) {
             (None, _) => {}
             (Some(event), Some(txn)) => txn.state.lock().edit().events.push(event),
-            (Some(event), None) => event.log_change(self),
+            (Some(event), None) => event.log_change(&self.node),
         }
         // Also without a change, because an earlier attempt may have ended before this wait.
-        applied.wait_for_nodes(self).await.map(|()| outcome)
+        applied.wait_for_nodes(&self.node).await.map(|()| outcome)
     }
 }

@@ -27,7 +27,7 @@ use crate::catalog::acl::ObjectKind;
 use crate::catalog::role::{PUBLIC_ROLE, RoleId, Roles, acting_user, undefined_role};
 use crate::catalog::{Identity, NO_ROLE, Need, Object, Rights, SearchPath, Snapshot, denied};
 use crate::expr::Vars;
-use crate::node::SqlNode;
+use crate::schema::SchemaChanger;
 
 const GRANT: GrantAction = GrantAction::Grant { with_option: false };
 
@@ -62,11 +62,11 @@ fn check_managed_name(name: &str) -> Result<()> {
     check_role_name(name)
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Returns the login of a user from this node's copy of the catalog, without a round trip.
     #[must_use]
     pub fn login(&self, user: &str) -> Option<Login> {
-        let (catalog, built_in) = (self.catalog().latest(), Roles::default());
+        let (catalog, built_in) = (self.node.catalog().latest(), Roles::default());
         let roles = catalog.as_ref().map_or(&built_in, |catalog| &catalog.roles);
         let role = roles.find(user)?;
         let time = |micros: i64| {
@@ -85,7 +85,7 @@ impl SqlNode {
     /// Whether a user exists and has a system privilege, by this node's copy of the catalog.
     #[must_use]
     pub fn has_system_privilege(&self, user: &str, privilege: SystemPrivilege) -> bool {
-        let Some(catalog) = self.catalog().latest() else { return user == "root" };
+        let Some(catalog) = self.node.catalog().latest() else { return user == "root" };
         Identity::new(Some(&*catalog), user, true).rights(&catalog, NO_ROLE).has_system(privilege)
     }
 
@@ -112,7 +112,7 @@ impl SqlNode {
         let valid_until = verifier.is_some().then_some(None);
         let change =
             RoleChange { login: Some(true), verifier, valid_until, ..RoleChange::default() };
-        let stores_record = self.has_version(Version::V0_2).await?;
+        let stores_record = self.node.has_version(Version::V0_2).await?;
         let record = request.managed_record.as_ref().filter(|_| stores_record);
         let event = AuditEvent::new("apply_user", actor.clone())
             .with("RoleName", &request.name)
@@ -170,7 +170,7 @@ impl SqlNode {
         }
         let dialect = (!dialect.is_empty()).then(|| Vars::default().check("dialect", dialect));
         let dialect = dialect.transpose().map_err(|error| invalid(error.message.clone()))?;
-        self.require_version(Version::ACCESS_CONTROL, "users and privileges").await?;
+        self.node.require_version(Version::ACCESS_CONTROL, "users and privileges").await?;
         let creator = |snapshot: &Snapshot| {
             let rights = rights_of(actor, snapshot);
             if snapshot.database(name).is_none() {
@@ -202,7 +202,7 @@ impl SqlNode {
     }
 }
 
-/// Makes the edits of [`SqlNode::apply_user`], and describes the missing roles and objects.
+/// Makes the edits of [`NodeRuntime::apply_user`], and describes the missing roles and objects.
 fn apply_user(
     edits: &mut AccessEdits<'_>,
     request: &ApplyUserRequest,

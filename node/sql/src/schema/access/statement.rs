@@ -15,7 +15,7 @@ use crate::catalog::role::{Audited, DATABASE_OWNER, PUBLIC_ROLE, RoleId, Roles, 
 use crate::catalog::{Need, Rights};
 use crate::context::SessionInfo;
 use crate::expr::Env;
-use crate::node::SqlNode;
+use crate::schema::SchemaChanger;
 
 const GRANT: GrantAction = GrantAction::Grant { with_option: false };
 
@@ -46,7 +46,7 @@ pub(crate) fn resolve_role(
     }
 }
 
-impl SqlNode {
+impl SchemaChanger {
     /// Runs a statement, and returns its notices. `options` are the evaluated ones of a CREATE ROLE
     /// or ALTER ROLE. For DROP OWNED it only revokes privileges.
     pub(crate) async fn run_access_statement(

@@ -87,7 +87,7 @@ fn a_backup_of_a_database_has_no_other_rows_no_verifiers_and_no_temporary_tables
         CREATE TEMP TABLE temporary (id INT); INSERT INTO temporary VALUES (1)";
     let mut session = cluster.session(0);
     block_on(rows(&mut session, script));
-    let id = cluster.nodes[0].catalog().latest().unwrap().database("d").unwrap().id;
+    let id = cluster.nodes[0].runtime.catalog().latest().unwrap().database("d").unwrap().id;
     let spec = BackupSpec { scope: BackupScope::Databases(vec![id]), ..spec(BackupMode::Full) };
     assert_eq!(back_up(&cluster, &spec).rows, 1);
     assert_eq!(check(&cluster, &spec, None), ["t"]);

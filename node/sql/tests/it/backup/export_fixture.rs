@@ -47,12 +47,12 @@ pub(super) fn spec(mode: BackupMode) -> BackupSpec {
 }
 
 pub(super) fn start(cluster: &Cluster, spec: &BackupSpec) -> Result<i64, SqlError> {
-    let id = 1 + i64::try_from(block_on(cluster.nodes[0].jobs(None))?.len()).unwrap();
-    block_on(cluster.nodes[0].start_backup(id, "root", spec.clone())).map(|()| id)
+    let id = 1 + i64::try_from(block_on(cluster.nodes[0].runtime.jobs.jobs(None))?.len()).unwrap();
+    block_on(cluster.nodes[0].backups.start_backup(id, "root", spec.clone())).map(|()| id)
 }
 
 pub(super) fn job(cluster: &Cluster, id: i64) -> JobInfo {
-    block_on(cluster.nodes[0].jobs(Some(id))).unwrap().remove(0)
+    block_on(cluster.nodes[0].runtime.jobs.jobs(Some(id))).unwrap().remove(0)
 }
 
 /// Runs a job to its end on the first gateway.

@@ -77,11 +77,11 @@ fn another_node_continues_from_the_checkpoints_while_the_old_coordinator_goes_on
 fn a_paused_job_keeps_its_protection_and_resumes() {
     let (cluster, id) = started();
     let runner = run_half(&cluster, 0, id);
-    block_on(cluster.nodes[1].control_job(id, JobCommand::Pause)).unwrap();
+    block_on(cluster.nodes[1].runtime.jobs.control_job(id, JobCommand::Pause)).unwrap();
     block_on(runner).unwrap();
     assert_eq!(job(&cluster, id).status, "paused");
     assert_eq!(stored(&cluster, layout::protection_span(), None).len(), 1);
-    block_on(cluster.nodes[1].control_job(id, JobCommand::Resume)).unwrap();
+    block_on(cluster.nodes[1].runtime.jobs.control_job(id, JobCommand::Resume)).unwrap();
     finish(&cluster, id);
     assert_ended(&cluster, id, "succeeded");
 }
@@ -91,7 +91,7 @@ fn a_canceled_job_removes_its_files() {
     let (cluster, id) = started();
     let runner = run_half(&cluster, 0, id);
     assert!(!data_files().is_empty());
-    block_on(cluster.nodes[1].control_job(id, JobCommand::Cancel)).unwrap();
+    block_on(cluster.nodes[1].runtime.jobs.control_job(id, JobCommand::Cancel)).unwrap();
     block_on(runner).unwrap();
     assert_ended(&cluster, id, "canceled");
     assert_eq!(destination("b").files(), [""; 0]);
@@ -150,7 +150,7 @@ fn a_job_fails_after_the_retry_timeout() {
 fn starting_a_job_again_has_no_effect() {
     let (cluster, id) = started();
     finish(&cluster, id);
-    block_on(cluster.nodes[1].start_backup(id, "root", spec(BackupMode::Full))).unwrap();
+    block_on(cluster.nodes[1].backups.start_backup(id, "root", spec(BackupMode::Full))).unwrap();
     assert_ended(&cluster, id, "succeeded");
 }
 

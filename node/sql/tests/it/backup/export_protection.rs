@@ -12,7 +12,7 @@ use crate::harness::{Cluster, block_on};
 const OWNERS: &str = "SELECT owner_type, expires IS NULL FROM crdb_internal.protected_timestamps";
 
 fn limit(cluster: &Cluster, span: &Span) -> Timestamp {
-    block_on(cluster.nodes[1].protections()).unwrap().threshold_limit(span)
+    block_on(cluster.nodes[1].backups.protections()).unwrap().threshold_limit(span)
 }
 
 #[test]

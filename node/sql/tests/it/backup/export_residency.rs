@@ -24,7 +24,7 @@ fn cluster_at(version: Version) -> Arc<Cluster> {
     let cluster = small_tasks();
     cluster.set_regions(&["us", "eu"]);
     put(&cluster.local, layout::setting_key("version"), version.to_string().into());
-    cluster.nodes.iter().for_each(|it| drop(block_on(it.refresh_settings()).unwrap()));
+    cluster.nodes.iter().for_each(|it| drop(block_on(it.runtime.refresh_settings()).unwrap()));
     let store = |(id, region): (u32, &str)| StoreInfo {
         locality: vec![("region".to_owned(), region.to_owned())],
         ..StoreInfo::empty(NodeId(id))
@@ -126,7 +126,7 @@ fn a_regional_file_spans_no_keys_of_another_zone() {
     sql(&cluster, "DELETE FROM t WHERE name > 'european1'");
     back_up(&cluster, &regional());
     assert_eq!(european_versions(&regional()), 2);
-    let configs = cluster.nodes[0].catalog().latest().unwrap().span_configs();
+    let configs = cluster.nodes[0].runtime.catalog().latest().unwrap().span_configs();
     for file in latest(&regional()).1.last().files.iter().filter(|it| it.locality.is_some()) {
         assert_eq!(configs.boundary(&file.span), None);
     }

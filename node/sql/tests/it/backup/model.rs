@@ -171,7 +171,7 @@ impl History {
 
     /// Records the backups that have succeeded, and returns the newest.
     fn observe(&mut self) -> Option<BackupInfo> {
-        let jobs = block_on(self.cluster.nodes[0].jobs(None)).unwrap().into_iter();
+        let jobs = block_on(self.cluster.nodes[0].runtime.jobs.jobs(None)).unwrap().into_iter();
         let done = jobs.filter(|it| (it.kind, it.status) == ("BACKUP", "succeeded"));
         self.backups.extend(done.filter_map(|it| it.backup).map(|it| (it.end_nanos, it)));
         self.backups.values().next_back().cloned()
@@ -222,7 +222,7 @@ impl History {
             series: series.clone(),
             ..BackupRequest::default()
         };
-        block_on(node.admin_backup("root", request)).unwrap();
+        block_on(node.backups.admin_backup("root", request)).unwrap();
         let chain = finish(&self.cluster, job_id).backup.unwrap().chain;
         self.observe();
         if series == "yearly" {
@@ -235,10 +235,10 @@ impl History {
             series,
             adopted_chains: Vec::new(),
         };
-        if let Err(error) = block_on(node.admin_prune_backup_series(request)) {
+        if let Err(error) = block_on(node.backups.admin_prune_backup_series(request)) {
             assert!(self.flipped.iter().any(|it| error.message.contains(it)), "{error}");
         }
-        block_on(node.run_queued_verification());
+        block_on(node.backups.run_queued_verification());
     }
 
     /// Collects the garbage of the catalog, or of the rows too, as far as protections allow.
@@ -246,7 +246,7 @@ impl History {
         let expired = Timestamp::new(self.now(), 0);
         self.cluster.advance(Duration::from_secs(40));
         block_on(self.cluster.heartbeat());
-        let protections = block_on(self.cluster.nodes[0].protections()).unwrap();
+        let protections = block_on(self.cluster.nodes[0].backups.protections()).unwrap();
         let spans = [layout::system_span(), layout::tables_span()];
         for mut span in spans.into_iter().take(self.rng.random_range(1..=2)) {
             let threshold = expired.min(protections.threshold_limit(&span));
@@ -309,7 +309,7 @@ impl History {
         engine.write(&undo, Durability::Synced).unwrap();
         (self.tables, self.has_had_fault) = (tables, true);
         if is_recovery {
-            block_on(self.cluster.nodes[0].fence_backups(self.now())).unwrap();
+            block_on(self.cluster.nodes[0].backups.fence_backups(self.now())).unwrap();
             self.try_sql("RESUME SCHEDULES SELECT id FROM [SHOW SCHEDULES]").unwrap();
         }
         self.begin_period();
@@ -374,7 +374,7 @@ impl History {
             (name, rows.into_iter().map(row).collect())
         };
         let names = sql(&target, "SELECT table_name FROM [SHOW TABLES FROM d]");
-        let mut jobs = block_on(target.nodes[0].jobs(None))?.into_iter();
+        let mut jobs = block_on(target.nodes[0].runtime.jobs.jobs(None))?.into_iter();
         let restored = jobs.find_map(|it| it.backup).unwrap().end_nanos;
         Ok((restored, names.into_iter().map(table).collect()))
     }
@@ -382,7 +382,7 @@ impl History {
     /// Lists the restorable times, and checks them against the backups that succeeded.
     fn checked_times(&self) -> BackupTimesResponse {
         let request = BackupsRequest { collection: self.collection(), chain: String::new() };
-        let times = block_on(self.cluster.nodes[0].admin_backup_times(request)).unwrap();
+        let times = block_on(self.cluster.nodes[0].backups.admin_backup_times(request)).unwrap();
         let retained_from = self.now() - RETENTION_SECONDS * SECOND;
         for (end, backup) in self.backups.iter().filter(|it| !self.damaged.contains(&it.1.chain)) {
             let mut own = times.restorable.iter().filter(|it| it.chain == backup.chain);

@@ -32,7 +32,7 @@ fn a_schedule_keeps_its_last_intact_chain_and_fails() {
     (0..2).for_each(|_| settle(&cluster, HOUR));
     let both = chains(&cluster, "rot");
     damage_newest_chain("rot");
-    let failing = || block_on(cluster.nodes[0].backup_health()).unwrap().failing_schedules;
+    let failing = || block_on(cluster.nodes[0].backups.backup_health()).unwrap().failing_schedules;
     (0..2).for_each(|_| settle(&cluster, HOUR / 10));
     assert_eq!((both.len(), chains(&cluster, "rot"), failing()), (2, both, 1));
     settle(&cluster, HOUR * 8 / 10);
@@ -63,7 +63,7 @@ fn a_large_successor_is_verified_between_two_calls() {
     let back_up = |job_id| {
         let (collection, series) = (collection(), series());
         let request = BackupRequest { job_id, collection, series, ..BackupRequest::default() };
-        block_on(node.admin_backup("root", request)).unwrap();
+        block_on(node.backups.admin_backup("root", request)).unwrap();
         finish(&cluster, job_id).backup.unwrap().chain
     };
     let prune = || {
@@ -74,10 +74,10 @@ fn a_large_successor_is_verified_between_two_calls() {
             series: series(),
             adopted_chains: Vec::new(),
         };
-        let outcome = block_on(node.admin_prune_backup_series(request));
+        let outcome = block_on(node.backups.admin_prune_backup_series(request));
         outcome.map(|it| it.deleted_chains).map_err(|it| it.code.0)
     };
-    let verify = || block_on(node.run_queued_verification());
+    let verify = || block_on(node.backups.run_queued_verification());
 
     let [first, _] = [1, 2].map(back_up);
     assert_eq!([prune(), prune()], [Ok(Vec::new()), Ok(Vec::new())]);
@@ -145,7 +145,7 @@ fn the_loss_of_a_backup_by_hand_in_a_schedules_chain_is_damage() {
     let files = destination("end");
     files.files().iter().filter(|it| it.contains("/000001")).for_each(|it| files.remove(it));
     settle(&cluster, HOUR / 6);
-    assert_eq!(block_on(cluster.nodes[0].backup_health()).unwrap().failing_schedules, 1);
+    assert_eq!(block_on(cluster.nodes[0].backups.backup_health()).unwrap().failing_schedules, 1);
     let gaps = "SELECT problem FROM [SHOW BACKUP TIMES IN 'memory://end'] WHERE NOT restorable";
     assert!(sql(&cluster, gaps).concat().contains("has lost backups"));
     let show = "SHOW BACKUP FROM LATEST IN 'memory://end'";

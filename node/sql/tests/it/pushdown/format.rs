@@ -60,7 +60,7 @@ fn a_damaged_program_is_refused_or_runs_to_its_end() {
     let stored = only_scan(&mut fixture, "SELECT * FROM t").1.rows;
     let programs: Vec<Bytes> =
         QUERIES.iter().map(|sql| only_scan(&mut fixture, sql).0.program).collect();
-    let interpreter = fixture.cluster.nodes[0].scan_interpreter();
+    let interpreter = fixture.cluster.nodes[0].runtime.scan_interpreter();
     let mut rng = StdRng::seed_from_u64(crdb_testkit::seed());
     let (mut refused, mut ran) = (0, 0);
     for program in programs.iter().cycle().take(6000) {

@@ -72,7 +72,7 @@ fn a_canceled_restore_leaves_nothing_behind() {
     let (seed, _, name) = source();
     let empty = footprint(&cluster(seed));
     at_many_points(seed, &name, |target, id, stalled| {
-        if block_on(target.nodes[1].control_job(id, JobCommand::Cancel)).is_err() {
+        if block_on(target.nodes[1].runtime.jobs.control_job(id, JobCommand::Cancel)).is_err() {
             return assert_eq!(finish(target, id).status, "succeeded");
         }
         // The first node is live, so the clean-up waits for a catalog version that it has pinned.
@@ -174,7 +174,7 @@ fn the_rate_limit_holds_a_restore_back_until_it_is_lifted() {
     let (seed, _, name) = source();
     let target =
         cluster_with(seed, "CREATE DATABASE d; SET CLUSTER SETTING restore.max_rate = '1 B'");
-    block_on(target.nodes[0].refresh_settings()).unwrap();
+    block_on(target.nodes[0].runtime.refresh_settings()).unwrap();
     // The limit is shared, so the second restore waits for the bytes of the first.
     let started =
         [tables("d.t"), tables("d.other")].map(|it| start(&target, spec(&name, it)).unwrap());
@@ -190,7 +190,7 @@ fn the_rate_limit_holds_a_restore_back_until_it_is_lifted() {
         assert!(poll_for(&mut running, 1).is_none(), "seed {seed}");
     }
     sql(&target, "RESET CLUSTER SETTING restore.max_rate");
-    block_on(target.nodes[0].refresh_settings()).unwrap();
+    block_on(target.nodes[0].runtime.refresh_settings()).unwrap();
     block_on(running);
     assert!(clock.wall_nanos() < until + crdb_keys::nanos(Duration::from_secs(1000)));
     assert_eq!(started.map(|id| job(&target, id).status), ["succeeded"; 2]);
@@ -281,7 +281,7 @@ fn names_are_reserved_until_the_end() {
         SqlState::OBJECT_IN_USE
     );
     assert_eq!(error_of(&target, "SELECT FROM d.t").code, SqlState::UNDEFINED_TABLE);
-    block_on(target.nodes[1].control_job(id, JobCommand::Cancel)).unwrap();
+    block_on(target.nodes[1].runtime.jobs.control_job(id, JobCommand::Cancel)).unwrap();
     finish(&target, id);
     sql(&target, "CREATE TABLE d.t (k INT)");
 }
@@ -307,7 +307,7 @@ fn a_recovery_fails_a_running_restore_but_not_a_later_one() {
     let id = start(&target, spec(&name, database("d"))).unwrap();
     // The machine that has made the plan may have a clock that is ahead.
     let epoch = target.local.clock().wall_nanos() + 3_600_000_000_000;
-    block_on(target.nodes[0].fence_backups(epoch)).unwrap();
+    block_on(target.nodes[0].backups.fence_backups(epoch)).unwrap();
     let job = finish(&target, id);
     assert_eq!(job.status, "failed");
     assert!(format!("{job:?}").contains("recovered from a loss of quorum"), "{job:?}");

@@ -80,7 +80,7 @@ pub(super) fn collection(name: &str) -> Collection {
 }
 
 pub(super) fn job(cluster: &Cluster, id: i64) -> JobInfo {
-    block_on(cluster.nodes[1].jobs(Some(id))).unwrap().remove(0)
+    block_on(cluster.nodes[1].runtime.jobs.jobs(Some(id))).unwrap().remove(0)
 }
 
 /// Has the second node run a job to its end, after any claim has expired.
@@ -119,7 +119,7 @@ pub(super) fn back_up(cluster: &Cluster, into: &str, scope: BackupScope, revisio
         take_over: false,
     };
     let id = job_id();
-    block_on(cluster.nodes[1].start_backup(id, "root", spec)).unwrap();
+    block_on(cluster.nodes[1].backups.start_backup(id, "root", spec)).unwrap();
     let job = finish(cluster, id);
     assert_eq!(job.status, "succeeded", "{job:?}");
 }
@@ -160,7 +160,7 @@ pub(super) fn tables(patterns: &str) -> RestoreTargets {
 
 pub(super) fn start(cluster: &Cluster, spec: RestoreSpec) -> Result<i64, SqlError> {
     let id = job_id();
-    block_on(cluster.nodes[1].start_restore(id, "root", spec)).map(|()| id)
+    block_on(cluster.nodes[1].backups.start_restore(id, "root", spec)).map(|()| id)
 }
 
 /// Runs a restore that must succeed.

@@ -77,7 +77,7 @@ fn without_pending(lines: Vec<String>) -> Vec<String> {
 fn check_history(seed: u64) {
     let (mut rng, source, name) =
         (StdRng::seed_from_u64(seed), cluster_with(seed, SET_UP), destination());
-    let id = source.nodes[1].catalog().latest().unwrap().database("d").unwrap().id;
+    let id = source.nodes[1].runtime.catalog().latest().unwrap().database("d").unwrap().id;
     let scope =
         [BackupScope::Cluster, BackupScope::Databases(vec![id])].choose(&mut rng).unwrap().clone();
     let mut samples = Vec::new();

@@ -26,7 +26,7 @@ fn small_parts(seed: u64) -> Arc<Cluster> {
 
 fn set_version(cluster: &Cluster, version: Version) {
     put(&cluster.local, layout::setting_key("version"), version.to_string().into());
-    cluster.nodes.iter().for_each(|it| drop(block_on(it.refresh_settings()).unwrap()));
+    cluster.nodes.iter().for_each(|it| drop(block_on(it.runtime.refresh_settings()).unwrap()));
 }
 
 /// Creates a cluster at the version of the previous release.
@@ -79,7 +79,7 @@ fn a_crash_between_any_parts_leaves_all_or_nothing() {
     for cancels in [false, true].into_iter().cycle() {
         let (target, id) = (small_parts(seed), job_id());
         let (empty, node) = (footprint(&target), &target.nodes[0]);
-        let started = node.start_restore(id, "root", spec.clone());
+        let started = node.backups.start_restore(id, "root", spec.clone());
         let mut running = started.map(Result::unwrap).then(|()| node.adopt_job(id)).boxed();
         if poll_for(&mut running, polls).is_some() {
             return;
@@ -89,9 +89,10 @@ fn a_crash_between_any_parts_leaves_all_or_nothing() {
         block_on(target.heartbeat());
         let databases = sql(&target, "SELECT 1 FROM pg_database WHERE datname = 'd'");
         assert_eq!(databases, sql(&target, "SELECT 1 FROM pg_roles WHERE rolname = 'u'"));
-        if block_on(node.jobs(Some(id))).unwrap().is_empty() {
+        if block_on(node.runtime.jobs.jobs(Some(id))).unwrap().is_empty() {
             assert_eq!(footprint(&target), empty, "seed {seed}, {polls} polls");
-        } else if cancels && block_on(node.control_job(id, JobCommand::Cancel)).is_ok() {
+        } else if cancels && block_on(node.runtime.jobs.control_job(id, JobCommand::Cancel)).is_ok()
+        {
             assert_eq!(finish(&target, id).status, "canceled");
             assert_eq!(footprint(&target), empty, "seed {seed}, {polls} polls");
         } else {
@@ -115,7 +116,7 @@ fn cancel_during_the_publication_wins_or_is_refused() {
             assert!(poll_for(&mut running, 1).is_none());
         }
         assert!(poll_for(&mut running, polls).is_none());
-        let cancel = target.nodes[1].control_job(id, JobCommand::Cancel);
+        let cancel = target.nodes[1].runtime.jobs.control_job(id, JobCommand::Cancel);
         if block_on(futures::future::join(cancel, running)).0.is_err() {
             return assert_eq!(finish(&target, id).status, "succeeded");
         }
@@ -143,7 +144,7 @@ fn a_job_of_the_previous_version_has_one_detail_and_finishes_under_either() {
 /// because each CREATE TABLE copies the catalog.
 fn with_copies(cluster: Arc<Cluster>, script: &str, count: u64) -> Arc<Cluster> {
     sql(&cluster, script);
-    let catalog = cluster.nodes[1].catalog().latest().unwrap();
+    let catalog = cluster.nodes[1].runtime.catalog().latest().unwrap();
     let id = catalog.relation_id(catalog.database("defaultdb").unwrap().id, "t");
     let table = catalog.table_by_id(id.unwrap()).unwrap();
     let (rows, prefix) =
@@ -192,7 +193,7 @@ fn a_cluster_of_20_000_tables_comes_back() {
     let source = with_copies(Cluster::new(2).upgraded(), &script, 20_000);
     let target = Cluster::new(2).upgraded();
     restore(&target, spec(&backed_up(&source), RestoreTargets::Cluster));
-    let catalog = target.nodes[1].catalog().latest().unwrap();
+    let catalog = target.nodes[1].runtime.catalog().latest().unwrap();
     let tables = catalog.tables(catalog.database("defaultdb").unwrap().id);
     let keys: Vec<_> = tables.map(|it| scan(&target, layout::table_span(it.id)).len()).collect();
     assert_eq!(keys, [6; 20_000]);

@@ -88,7 +88,7 @@ fn a_cluster_comes_back_with_its_users_zones_and_settings() {
     }
     let wait = "SHOW CLUSTER SETTING server.shutdown.initial_wait";
     assert_ne!(sql(&target, wait), sql(&source, wait));
-    assert!(target.nodes[0].login("alice").unwrap().verifier.is_some());
+    assert!(target.nodes[0].schema.login("alice").unwrap().verifier.is_some());
     check_writes(&target, "d");
     let again = start(&target, spec(&name, RestoreTargets::Cluster)).unwrap_err();
     assert_eq!(again.code, SqlState::OBJECT_NOT_IN_STATE, "{again:?}");
@@ -103,7 +103,7 @@ fn a_cluster_keeps_what_was_declared_in_it() {
     let target = cluster_with(seed, declared);
     restore(&target, spec(&name, RestoreTargets::Cluster));
     assert_eq!(dump(&target, "d"), dump(&source, "d"));
-    assert!(target.nodes[0].login("alice").unwrap().verifier.is_none());
+    assert!(target.nodes[0].schema.login("alice").unwrap().verifier.is_none());
     let as_bob = "CREATE SCHEMA own; SELECT count(*) FROM s.child";
     assert_eq!(block_on(rows(&mut target.login(0, "bob", "d"), as_bob)), ["2"]);
     assert!(sql(&target, "SHOW ZONE CONFIGURATION FROM RANGE default")[0].contains("5000"));
@@ -118,7 +118,7 @@ fn a_database_comes_back_under_another_name_and_belongs_to_its_restorer() {
     let (id, renamed) =
         (job_id(), with(spec(&name, database("d")), |it| it.new_db_name = Some("e".into())));
     for _ in 0..2 {
-        block_on(source.nodes[0].start_restore(id, "alice", renamed.clone())).unwrap();
+        block_on(source.nodes[0].backups.start_restore(id, "alice", renamed.clone())).unwrap();
     }
     assert_eq!(finish(&source, id).status, "succeeded");
     let expected: Vec<_> = dump(&source, "d").iter().map(|it| it.replace(" d.", " e.")).collect();
@@ -175,7 +175,7 @@ fn a_missing_dependency_needs_its_option() {
 fn a_backup_restores_only_its_own_scope() {
     let (seed, name) = (crdb_testkit::seed(), destination());
     let source = cluster_with(seed, EVERYTHING);
-    let catalog = source.nodes[1].catalog().latest().unwrap();
+    let catalog = source.nodes[1].runtime.catalog().latest().unwrap();
     let parent = catalog.relation_id(catalog.database("d").unwrap().id, "parent").unwrap();
     back_up(&source, &name, BackupScope::Tables(vec![parent]), false);
     let target = cluster_with(seed, "CREATE DATABASE d");
@@ -200,7 +200,7 @@ fn a_backup_of_a_newer_cluster_version_is_refused() {
     let source = cluster_with(seed, "CREATE DATABASE d");
     let newer = Version::new(99, 0, 0).to_string();
     put(&source.local, layout::setting_key("version"), newer.into());
-    block_on(source.nodes[1].refresh_settings()).unwrap();
+    block_on(source.nodes[1].runtime.refresh_settings()).unwrap();
     back_up(&source, &name, BackupScope::Cluster, false);
     let error = start(&cluster(seed), spec(&name, database("d"))).unwrap_err();
     assert!(error.message.contains("99.0"), "{error:?}");
@@ -246,7 +246,8 @@ fn grants_come_back_for_the_roles_of_the_same_names() {
     let missing = start(&target, granted(database("d"))).unwrap_err();
     assert!(missing.message.ends_with("do not exist: \"alice\", \"readers\""), "{missing:?}");
     sql(&target, "CREATE ROLE readers; CREATE USER alice");
-    let denied = block_on(target.nodes[1].start_restore(job_id(), "other", granted(database("d"))));
+    let denied =
+        block_on(target.nodes[1].backups.start_restore(job_id(), "other", granted(database("d"))));
     assert_eq!(denied.unwrap_err().code, SqlState::INSUFFICIENT_PRIVILEGE);
     let id = start(&target, granted(database("d"))).unwrap();
     sql(&target, "DROP USER alice; CREATE USER alice");
@@ -262,7 +263,7 @@ fn grants_come_back_for_the_roles_of_the_same_names() {
     ] {
         assert_eq!(sql(&target, query), sql(&source, query), "{query}");
     }
-    assert!(target.nodes[0].login("alice").unwrap().verifier.is_none());
+    assert!(target.nodes[0].schema.login("alice").unwrap().verifier.is_none());
 }
 
 #[test]

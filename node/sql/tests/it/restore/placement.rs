@@ -37,7 +37,7 @@ fn with_stores(cluster: Arc<Cluster>, region: &str) -> Arc<Cluster> {
 
 /// Counts the stored rows, all of which must be constrained.
 fn constrained_rows(cluster: &Cluster) -> usize {
-    let configs = cluster.nodes[0].catalog().latest().unwrap().span_configs();
+    let configs = cluster.nodes[0].runtime.catalog().latest().unwrap().span_configs();
     let rows = scan(cluster, layout::tables_span());
     assert!(rows.iter().all(|row| configs.at(&row.key).excludes_stores()));
     rows.len()
@@ -101,10 +101,19 @@ fn the_rows_of_a_canceled_restore_stay_constrained_until_they_are_collected() {
         assert!(poll_for(&mut running, 1).is_none());
     }
     let key = scan(&target, layout::tables_span()).remove(0).key;
-    block_on(target.nodes[1].control_job(id, JobCommand::Cancel)).unwrap();
+    block_on(target.nodes[1].runtime.jobs.control_job(id, JobCommand::Cancel)).unwrap();
     drop(block_on(running));
     assert_eq!((finish(&target, id).status, constrained_rows(&target)), ("canceled", 0));
-    assert!(target.nodes[0].catalog().latest().unwrap().span_configs().at(&key).excludes_stores());
+    assert!(
+        target.nodes[0]
+            .runtime
+            .catalog()
+            .latest()
+            .unwrap()
+            .span_configs()
+            .at(&key)
+            .excludes_stores()
+    );
     assert!(!sql(&target, "SHOW ALL ZONE CONFIGURATIONS").concat().contains("region=eu"));
 }
 
@@ -159,7 +168,7 @@ fn a_missing_regional_uri_fails_before_the_job_exists() {
     let target = cluster_with(seed, "CREATE DATABASE d");
     let error = error_of(&target, "RESTORE TABLE d.* FROM LATEST IN 'memory://all' WITH detached");
     assert_eq!(error.message, "the backup needs a URI with COCKROACH_LOCALITY=region=eu");
-    assert_eq!(block_on(target.nodes[1].jobs(None)).unwrap(), []);
+    assert_eq!(block_on(target.nodes[1].runtime.jobs.jobs(None)).unwrap(), []);
     restore(&target, spec("all", tables("d.a d.z")));
     sql(&target, &format!("RESTORE TABLE d.pinned FROM LATEST IN {uris}"));
     assert_eq!(sql(&target, "SELECT * FROM d.a, d.pinned, d.z"), ["1 2 3"]);

@@ -44,7 +44,7 @@ fn an_inconsistent_table_fails_the_restore_and_leaves_nothing_behind() {
     for (round, (change, table, reverted, error)) in (0..).zip(DAMAGE) {
         let seed = crdb_testkit::seed().wrapping_add(round);
         let source = cluster_with(seed, TABLES);
-        let catalog = source.nodes[1].catalog().latest().unwrap();
+        let catalog = source.nodes[1].runtime.catalog().latest().unwrap();
         let id = catalog.relation_id(catalog.database("d").unwrap().id, table);
         let table = catalog.table_by_id(id.unwrap()).unwrap();
         let before = scan(&source, layout::table_span(table.id));

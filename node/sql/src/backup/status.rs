@@ -4,10 +4,10 @@ use crdb_keys::layout;
 use crdb_value::Result;
 use prost::Message;
 
-use super::{JobRecord, JobStatus};
+use super::Backups;
 use crate::catalog::{decode_stored, encode_stored};
+use crate::jobs::{JobRecord, JobStatus};
 use crate::kv::{Batch, sql};
-use crate::node::SqlNode;
 
 /// The outcomes of all backups so far. Written from `Version::BACKUPS` on. Times are in nanoseconds
 /// since the Unix epoch, and 0 for never.
@@ -60,11 +60,11 @@ impl BackupStatus {
     }
 }
 
-impl SqlNode {
+impl Backups {
     pub(crate) async fn backup_status(&self) -> Result<BackupStatus> {
         let mut batch = Batch::new();
         batch.get(layout::backup_status_key());
-        let stored = sql(self.kv.send(batch, None, None).await)?.value(0)?;
+        let stored = sql(self.node.kv.send(batch, None, None).await)?.value(0)?;
         let status = stored.as_deref().map(|it| decode_stored(it, "backup status")).transpose()?;
         Ok(status.unwrap_or_default())
     }
@@ -87,7 +87,7 @@ impl SqlNode {
     pub(crate) async fn record_backup_failure(&self, id: i64) -> Result<()> {
         self.edit_backup_status(|it| {
             if it.last_failed_job != id {
-                (it.last_failed_job, it.last_failure_nanos) = (id, self.clock.wall_nanos());
+                (it.last_failed_job, it.last_failure_nanos) = (id, self.node.clock.wall_nanos());
                 it.failures = it.failures.saturating_add(1);
             }
         })
@@ -103,18 +103,19 @@ impl SqlNode {
         self.edit_backup_status(|it| {
             it.source_end_nanos = end_nanos;
             (it.restored_from, it.restored_nanos) =
-                (cluster_id.to_owned(), self.clock.wall_nanos());
+                (cluster_id.to_owned(), self.node.clock.wall_nanos());
         })
         .await
     }
 
     pub(crate) async fn edit_backup_status(&self, edit: impl Fn(&mut BackupStatus)) -> Result<()> {
-        self.edit_key(layout::backup_status_key(), None, |stored| {
-            let status = stored.map(|it| decode_stored(it, "backup status")).transpose()?;
-            let mut status = status.unwrap_or_default();
-            edit(&mut status);
-            Ok(Some(encode_stored(&status)))
-        })
-        .await
+        self.node
+            .edit_key(layout::backup_status_key(), None, |stored| {
+                let status = stored.map(|it| decode_stored(it, "backup status")).transpose()?;
+                let mut status = status.unwrap_or_default();
+                edit(&mut status);
+                Ok(Some(encode_stored(&status)))
+            })
+            .await
     }
 }

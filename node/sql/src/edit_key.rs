@@ -7,9 +7,9 @@ use crdb_value::Result;
 
 use crate::audit::AuditEvent;
 use crate::kv::{Batch, retry_error, sql, to_sql_error};
-use crate::node::SqlNode;
+use crate::runtime::NodeRuntime;
 
-impl SqlNode {
+impl NodeRuntime {
     /// Replaces the value of a key if it is still `expected`, and returns whether it was. `None`
     /// stands for no value. The event is written with the change.
     pub(crate) async fn replace_key(

@@ -1,45 +1,50 @@
 //! Reading the versions of a span, a page at a time.
 
+use bytes::Bytes;
 use crdb_backup::PendingBackup;
-use crdb_keys::{Key, Span, Timestamp};
+use crdb_keys::{Key, Span, Timestamp, encoding};
 use crdb_kv::SendError;
 use crdb_proto::kv::{self, request, response};
 use crdb_value::{Result, SqlError, SqlState};
 
 use crate::kv::to_sql_error;
-use crate::node::SqlNode;
 use crate::ranges;
+use crate::runtime::NodeRuntime;
 
 /// The versions to read.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Interval {
+pub(crate) struct Interval {
     /// The time up to which an earlier backup has the versions.
-    pub(super) since: Option<Timestamp>,
-    pub(super) end: Timestamp,
+    pub(crate) since: Option<Timestamp>,
+    pub(crate) end: Timestamp,
     /// Whether to read every version instead of the newest of each key.
-    pub(super) all_versions: bool,
+    pub(crate) all_versions: bool,
 }
 
 impl Interval {
-    pub(super) fn of(pending: &PendingBackup, all_versions: bool) -> Self {
+    pub(crate) fn of(pending: &PendingBackup, all_versions: bool) -> Self {
         let since = Some(pending.start()).filter(|it| !it.is_zero());
         Self { since, end: pending.end(), all_versions }
     }
 }
 
 /// An export of one span, which may cross ranges.
-pub(super) struct ExportCursor<'a> {
-    node: &'a SqlNode,
+pub(crate) struct ExportCursor<'a> {
+    node: &'a NodeRuntime,
     read_at: Timestamp,
     /// The next request. It ends early if a range does.
     request: kv::ExportRequest,
     end: Key,
     /// The highest GC threshold of the pages so far.
-    pub(super) gc_threshold: Timestamp,
+    pub(crate) gc_threshold: Timestamp,
 }
 
 impl<'a> ExportCursor<'a> {
-    pub(super) fn new(node: &'a SqlNode, Span { start, end }: Span, interval: Interval) -> Self {
+    pub(crate) fn new(
+        node: &'a NodeRuntime,
+        Span { start, end }: Span,
+        interval: Interval,
+    ) -> Self {
         let Interval { since, end: read_at, all_versions } = interval;
         let since = since.map(Into::into);
         let request =
@@ -49,7 +54,7 @@ impl<'a> ExportCursor<'a> {
 
     /// Returns the next versions, which may be none, or `None` at the end of the span. Fails with
     /// 55P03 if an open transaction has written to them.
-    pub(super) async fn next_page(&mut self) -> Result<Option<Vec<kv::KeyVersion>>> {
+    pub(crate) async fn next_page(&mut self) -> Result<Option<Vec<kv::KeyVersion>>> {
         if self.request.start >= self.end {
             return Ok(None);
         }
@@ -98,7 +103,7 @@ impl<'a> ExportCursor<'a> {
 }
 
 /// Returns the error for a time that a range no longer has the versions of.
-pub(super) fn collected_error(needed: Timestamp, threshold: Timestamp) -> SqlError {
+pub(crate) fn collected_error(needed: Timestamp, threshold: Timestamp) -> SqlError {
     let message = format!(
         "the backup needs the versions of {}, but garbage collection has reached {}",
         needed.utc(),
@@ -108,4 +113,24 @@ pub(super) fn collected_error(needed: Timestamp, threshold: Timestamp) -> SqlErr
         "Take a full backup of the present. A schedule keeps what its next backup needs; \
          without one, raise gc.ttlseconds above the time between two backups.",
     )
+}
+
+impl NodeRuntime {
+    /// Returns the newest value that was written to a key after `since`, and up to `end`.
+    pub(crate) async fn last_value(
+        &self,
+        key: &Key,
+        since: Timestamp,
+        end: Timestamp,
+    ) -> Result<Option<Bytes>> {
+        let span = Span::new(key.clone(), encoding::next_key(key));
+        let interval = Interval { since: Some(since), end, all_versions: true };
+        let mut cursor = ExportCursor::new(self, span, interval);
+        while let Some(page) = cursor.next_page().await? {
+            if let Some(value) = page.into_iter().find_map(|it| it.value) {
+                return Ok(Some(Bytes::copy_from_slice(&value)));
+            }
+        }
+        Ok(None)
+    }
 }
