@@ -39,7 +39,7 @@ pub(crate) fn statements(input: &[u8]) {
 
 /// Returns the statements of the parser's golden scripts.
 pub(crate) fn statement_seeds() -> Vec<Vec<u8>> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../node/sqlfront/testscripts");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../node/sql/front/testscripts");
     let mut seeds = Vec::new();
     for entry in std::fs::read_dir(dir).expect("the golden scripts are there").flatten() {
         let script = std::fs::read_to_string(entry.path()).expect("a golden script is text");

@@ -1,7 +1,7 @@
-//! The SQL layer: catalog, analyzer, planner, executor, and the session that ties them together.
+//! The SQL layer's sessions and virtual tables, and the API of the crates below it.
 //!
-//! Parsing is in `crdb-sqlfront` and the wire protocol in `crdb-pgwire`. This crate owns no socket,
-//! file, clock or timer, and reaches the ranges only through `crdb_kv`.
+//! The wire protocol is in `crdb-pgwire`. The layer owns no socket, file, clock or timer, and
+//! reaches the ranges only through `crdb_kv`.
 //!
 //! ```text
 //! Parsed -> analyze (names, types, operators) -> plan (spans, joins, order) -> exec -> rows
@@ -19,27 +19,11 @@
 //! 5. The session commits. After a conflict it retries the statement, unless the client has already
 //!    received rows.
 //!
-//! A module uses only its own layer and those below, which a tidy rule checks. From the top:
-//!
-//! | layer | contents |
+//! | module | contents |
 //! |---|---|
 //! | `session` | transactions, retries, statements that need no plan |
 //! | `tables` | `pg_catalog`, `information_schema`, `crdb_internal`, SHOW |
-//! | `backup` | BACKUP and RESTORE, protected timestamps, external connections, schedules |
-//! | `schema` | schema changes and their background work |
-//! | `exec` | operators that pull rows, and writes |
-//! | `analyze` | from a syntax tree to a plan |
-//! | `context`, `ranges`, `yield_budget` | services for a running statement |
-//! | `advisory`, `audit`, `sequences`, `jobs` | advisory locks, events, counters, job records |
-//! | `named`, `cancel` | a session's prepared statements and its list of cursors, cancellation on any node |
-//! | `node` | state that the sessions of a node share |
-//! | `activity`, `statement_stats` | the registry of sessions, cancellation, statistics by fingerprint |
-//! | `plan`, `temp` | plans as data, temporary storage |
-//! | `program` | the filters, projections and aggregates that scans push down to the replicas |
-//! | `expr`, `func` | expressions, operators and functions |
-//! | `catalog`, `encoding` | descriptors, roles and privileges, and rows as keys and values |
-//! | `kv`, `memory`, `audit_log` | KV batches and errors, memory accounting, the queue of audit records |
-//! | `limits`, `timer`, `planted` | limits and sleeping; values and errors are in `crdb-value` |
+//! | `node` | the services of a node |
 //!
 //! Invariants:
 //! 1. A statement uses one catalog version from its first lookup to its last batch. Its transaction
@@ -53,75 +37,43 @@
 //! 6. Every statement lists the privileges that it needs, and each execution checks them against
 //!    the current catalog (`catalog::rights`).
 
-mod activity;
-mod advisory;
-mod analyze;
-mod audit;
-mod audit_log;
-mod backup;
-mod cancel;
-pub mod catalog;
-mod cluster_settings;
-mod context;
-mod edit_key;
-mod encoding;
-mod exec;
-mod export_cursor;
-mod expr;
-mod func;
-mod jobs;
-mod kv;
-mod limits;
-mod memory;
-mod named;
 mod node;
-mod plan;
-mod planted;
-mod program;
-mod ranges;
-mod runtime;
-mod schema;
-mod schema_txn;
-mod sequences;
 mod session;
-mod statement_stats;
 mod tables;
-mod temp;
-mod timer;
-mod upgrade;
-mod yield_budget;
 
-pub use activity::{CancelFlag, CancelTarget, SqlPeers, WriteFlag};
-pub use audit::Actor;
-pub use audit_log::{AuditBatch, AuditLog, AuditStream};
-pub use backup::{
+pub use crdb_backup::Destinations;
+pub use crdb_sql_backup::{
     BackupHealth, BackupMode, BackupScope, BackupSpec, BackupStatus, Backups, KeepProtected,
     Protections, RestoreOptions, RestoreSpec, RestoreTargets, ScheduleTask, backup_error,
     backup_info,
 };
-pub use cancel::PID_SESSION_BITS;
-pub use crdb_backup::Destinations;
+pub use crdb_sql_catalog as catalog;
+pub use crdb_sql_catalog::limits::Limits;
+pub use crdb_sql_plan::named::CursorDesc;
+pub use crdb_sql_plan::physical::{Column, Prepared};
+pub use crdb_sql_runtime::activity::{CancelFlag, CancelTarget, SqlPeers, WriteFlag};
+pub use crdb_sql_runtime::audit::Actor;
+pub use crdb_sql_runtime::audit_log::{AuditBatch, AuditLog, AuditStream};
+pub use crdb_sql_runtime::cancel::PID_SESSION_BITS;
+pub use crdb_sql_runtime::catalog_cache::{Catalog, Snapshot};
+pub use crdb_sql_runtime::jobs::{JobCommand, JobInfo, JobRegistry};
+pub use crdb_sql_runtime::memory::HeldMemory;
+pub use crdb_sql_runtime::node::{NodeRuntime, SqlNodeConfig};
+pub use crdb_sql_runtime::planted::PlantedSqlBug;
+pub use crdb_sql_runtime::ranges::RangeInfo;
+pub use crdb_sql_runtime::ranges::inventory::{Inventory, InventoryObject, ObjectKind};
+pub use crdb_sql_runtime::statement_stats::Latencies;
+pub use crdb_sql_runtime::temp::{MemoryTempStorage, TempBlock, TempStorage, TempUsage};
+pub use crdb_sql_runtime::timer::Timer;
+pub use crdb_sql_schema::upgrade::{Finalization, Migration, Upgrader};
+pub use crdb_sql_schema::{ConformanceReport, Login, SchemaChanger, ZoneAuthor, ZoneReport};
 pub use crdb_sqlfront::ast::SystemPrivilege;
 pub use crdb_value::{
     ArrayValue, Category, Datum, Decimal, ErrorFields, FormatSettings, Interval, Json,
     RelationNames, Result, Row, SqlError, SqlState, SqlType, TypeSpec,
 };
-pub use jobs::{JobCommand, JobInfo, JobRegistry};
-pub use limits::Limits;
-pub use memory::HeldMemory;
-pub use named::CursorDesc;
 pub use node::SqlNode;
-pub use plan::{Column, Prepared};
-pub use planted::PlantedSqlBug;
-pub use ranges::RangeInfo;
-pub use ranges::inventory::{Inventory, InventoryObject, ObjectKind};
-pub use runtime::{NodeRuntime, SqlNodeConfig};
-pub use schema::{ConformanceReport, Login, SchemaChanger, ZoneAuthor, ZoneReport};
 pub use session::{
     CopyGuard, CopyIn, CopyLines, CopyOut, Effect, ExecResult, Execution, Notice, PortalRows,
     RemainingRows, ResultRights, Session, SessionArgs, Severity, TransactionStatus,
 };
-pub use statement_stats::Latencies;
-pub use temp::{MemoryTempStorage, TempBlock, TempStorage, TempUsage};
-pub use timer::Timer;
-pub use upgrade::{Finalization, Migration, Upgrader};

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use crdb_backup::Destinations;
+use crdb_sql_backup::{BackupRunner, Backups, RestoreRunner};
+use crdb_sql_runtime::jobs::{JobKind, JobRecord, JobRunner};
+use crdb_sql_runtime::node::{NodeRuntime, SqlNodeConfig};
+use crdb_sql_schema::upgrade::{MigrationRunner, Upgrader};
+use crdb_sql_schema::{DeletionRunner, SchemaChangeRunner, SchemaChanger};
 use crdb_value::{Result, SqlError, SqlState};
-
-use crate::backup::{BackupRunner, Backups, RestoreRunner};
-use crate::jobs::{JobKind, JobRecord, JobRunner};
-use crate::runtime::{NodeRuntime, SqlNodeConfig};
-use crate::schema::{DeletionRunner, SchemaChangeRunner, SchemaChanger};
-use crate::upgrade::{MigrationRunner, Upgrader};
 
 /// The SQL layer of a node. Each service knows only those before it.
 pub struct SqlNode {

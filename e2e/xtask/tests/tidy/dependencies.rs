@@ -16,9 +16,17 @@ const LAYERS: &[&[&str]] = &[
     // The console is this low so that it can reach the database only by the admin API and SQL.
     &["crdb-storage", "crdb-concurrency", "crdb-liveness", "crdb-allocator", "crdb-console"],
     &["crdb-raftstore", "crdb-zoneconfig", "crdb-backup"],
-    &["crdb-kv"],
     &["crdb-sqlfront"],
     &["crdb-value"],
+    &["crdb-sql-catalog"],
+    &["crdb-sql-expr"],
+    &["crdb-sql-plan"],
+    // Above the planner, which must not reach a range.
+    &["crdb-kv"],
+    &["crdb-sql-runtime"],
+    &["crdb-sql-exec"],
+    &["crdb-sql-schema"],
+    &["crdb-sql-backup"],
     &["crdb-sql"],
     &["crdb-pgwire"],
     // Above the layers that must build without C++.

@@ -8,26 +8,20 @@ use crate::text::{files, none, root};
 /// The top-level modules of a crate in layers, from the bottom up.
 type Layers = &'static [&'static [&'static str]];
 
-const SQL: &[&[&str]] = &[
-    &["limits", "planted", "timer"],
+const SQL: Layers = &[&["node"], &["tables"], &["session"]];
+
+const SQL_PLAN: Layers = &[&["physical"], &["named"], &["analyze"]];
+
+const SQL_RUNTIME: Layers = &[
+    &["planted", "timer"],
     &["audit_log", "kv", "memory"],
-    &["catalog", "encoding"],
-    &["expr", "func"],
-    &["program"],
-    &["plan", "temp"],
+    &["catalog_cache", "temp"],
     &["activity", "statement_stats"],
     &["jobs"],
-    &["runtime"],
-    &["advisory", "audit", "cancel", "cluster_settings", "edit_key", "named", "sequences"],
-    &["schema_txn"],
-    &["context", "export_cursor", "ranges", "upgrade", "yield_budget"],
-    &["analyze"],
-    &["exec"],
-    &["schema"],
-    &["backup"],
     &["node"],
-    &["tables"],
-    &["session"],
+    &["advisory", "audit", "cancel", "cluster_settings", "edit_key", "sequences"],
+    &["schema_txn"],
+    &["context", "export_cursor", "ranges", "yield_budget"],
 ];
 
 const RAFTSTORE: Layers = &[
@@ -135,13 +129,15 @@ fn check_layers(crate_dir: &str, layers: Layers) {
     let unknown = listed.filter(|name| graph.keys().all(|module| module.join("::") != **name));
     violations.extend(unknown.map(|name| format!("{name} is listed but does not exist")));
     let imports: usize = graph.values().map(|imports| imports.len()).sum();
-    assert!(imports > 100, "only {imports} imports found in {crate_dir}");
+    assert!(imports > graph.len(), "only {imports} imports found in {crate_dir}");
     none(&format!("a module of {crate_dir} imports only its own and lower layers"), &violations);
 }
 
 #[test]
 fn sql_is_layered() {
     check_layers("node/sql", SQL);
+    check_layers("node/sql/plan", SQL_PLAN);
+    check_layers("node/sql/runtime", SQL_RUNTIME);
 }
 
 #[test]

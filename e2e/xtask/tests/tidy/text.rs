@@ -136,8 +136,8 @@ const GOES_ON: &[&str] = &[
     "node/kv/src/txn/buffer.rs",
     "node/kv/src/txn/read.rs",
     "node/kv/src/txn/tests/",
-    "node/sql/src/export_cursor.rs",
-    "node/sql/src/kv.rs",
+    "node/sql/runtime/src/export_cursor.rs",
+    "node/sql/runtime/src/kv.rs",
     "node/server/src/node/queues/gc.rs",
     "node/sim/src/txn/steps.rs",
 ];

@@ -3,6 +3,10 @@
 use std::sync::Arc;
 
 use crdb_auth::Verifier;
+use crdb_sql_catalog::role::{ROOT_ROLE, undefined_role};
+use crdb_sql_catalog::{CatalogData, NO_ROLE, denied};
+use crdb_sql_plan::analyze::{Params, statement_needs};
+use crdb_sql_schema::{AccessNotice, RoleChange};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{AccessStatement, OptionValue, Statement};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
@@ -10,11 +14,6 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 use super::login::variable_change;
 use super::utility::tagged;
 use super::{CancelFlag, ExecResult, Notice, Session, Severity, literal_text};
-use crate::analyze::statement_needs;
-use crate::catalog::role::{ROOT_ROLE, undefined_role};
-use crate::catalog::{CatalogData, NO_ROLE, denied};
-use crate::context::Params;
-use crate::schema::{AccessNotice, RoleChange};
 
 impl Session {
     /// Takes the session's rights from `catalog`, which must be the current one.

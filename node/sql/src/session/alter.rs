@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use crdb_settings::Version;
+use crdb_sql_catalog::{Need, Object, TableName, undefined_table};
+use crdb_sql_plan::analyze::{display_name, new_name};
+use crdb_sql_schema::Renamed;
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{
     AlterTableAction as Action, AlteredKind, ColumnChange, RelationChange, ViewAction,
@@ -11,9 +14,6 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::ddl::{Source, skipped};
 use super::{CancelFlag, Session};
-use crate::analyze::{display_name, new_name};
-use crate::catalog::{Need, Object, TableName, undefined_table};
-use crate::schema::Renamed;
 
 /// Returns the column and the options, if an action alters the sequence of an identity column.
 fn sequence_options(action: &Action) -> Option<(&str, &ast::SequenceOptions)> {
@@ -155,7 +155,8 @@ impl Session {
             }
             RelationChange::Rename(new) => new,
         };
-        if new.parts.len() > 1 && new_name(&self.info, &catalog, new)?.id() != name.schema {
+        if new.parts.len() > 1 && new_name(self.info.analysis(), &catalog, new)?.id() != name.schema
+        {
             return Err(SqlError::unsupported("moving a relation with RENAME TO")
                 .with_hint("Use SET SCHEMA to move it within its database."));
         }

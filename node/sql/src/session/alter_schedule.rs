@@ -1,5 +1,8 @@
 //! ALTER BACKUP SCHEDULE.
 
+use crdb_sql_backup::{Arguments, Schedule};
+use crdb_sql_catalog::Need;
+use crdb_sql_plan::analyze::Params;
 use crdb_sqlfront::ast::{
     Argument, Backup, BackupStatement, CancelIds, CollectionUris, ScheduleChange, Statement,
 };
@@ -7,9 +10,6 @@ use crdb_value::{Result, SqlError};
 
 use super::schedules::{schedule_row, set_options};
 use super::{CancelFlag, ExecResult, Notice, Session};
-use crate::backup::{Arguments, Schedule};
-use crate::catalog::Need;
-use crate::context::Params;
 
 impl Session {
     pub(super) async fn alter_schedules(

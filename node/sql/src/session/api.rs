@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use crdb_sql_plan::physical::{Column, Prepared};
+use crdb_sql_runtime::activity::CancelFlag;
+use crdb_sql_runtime::memory::HeldMemory;
 use crdb_value::{Datum, Row, SqlState};
-
-use crate::activity::CancelFlag;
-use crate::memory::HeldMemory;
-use crate::plan::{Column, Prepared};
 
 /// The parameters with which a client connects.
 #[derive(Clone, Debug, Default)]

@@ -5,13 +5,13 @@
 
 use crdb_keys::{Timestamp, nanos};
 use crdb_kv::AsOf;
+use crdb_sql_expr::func::FOLLOWER_READ_LAG;
+use crdb_sql_plan::analyze::eval_constant;
 use crdb_sqlfront::ast::{Expr, FunctionArgs, Literal, Statement};
 use crdb_value::datetime::{DateTimeContext, parse_timestamp};
 use crdb_value::{Datum, Interval, Result, SqlError, SqlState};
 
 use super::Session;
-use crate::analyze::eval_constant;
-use crate::func::FOLLOWER_READ_LAG;
 
 fn invalid(message: impl Into<String>) -> SqlError {
     SqlError::new(
@@ -115,7 +115,7 @@ impl Session {
             Expr::Literal(Literal::String(text), _) => Datum::text(text.as_str()),
             _ => {
                 let snapshot = self.begin_statement().await?;
-                eval_constant(&self.info, &snapshot, e, "AS OF SYSTEM TIME")?
+                eval_constant(self.info.analysis(), &snapshot, e, "AS OF SYSTEM TIME")?
             }
         };
         match value {

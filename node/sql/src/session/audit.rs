@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use crdb_sql_catalog::acl::{Held, Mask, SELECT};
+use crdb_sql_catalog::role::Audited;
+use crdb_sql_catalog::{CatalogData, Object};
+use crdb_sql_plan::physical::{PlanTables, Prepared};
+use crdb_sql_runtime::activity::format_id;
+use crdb_sql_runtime::audit::{Actor, AuditEvent};
+use crdb_sql_runtime::context::SessionEffects;
+use crdb_sql_runtime::node::NodeRuntime;
 use crdb_sqlfront::ast::{AccessStatement, GrantTarget, RoleSpec, Statement};
 use crdb_value::names::quote_ident;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::{CancelFlag, Session};
-use crate::activity::format_id;
-use crate::audit::{Actor, AuditEvent};
-use crate::catalog::acl::{Held, Mask, SELECT};
-use crate::catalog::role::Audited;
-use crate::catalog::{CatalogData, Object};
-use crate::context::SessionEffects;
-use crate::plan::{PlanTables, Prepared};
-use crate::runtime::NodeRuntime;
 
 /// The record of a running schema change. If the change is interrupted, dropping this writes it.
 pub(super) struct DdlEvent {

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::activity::StatementText;
-use crate::catalog::CatalogData;
-use crate::catalog::acl::Mask;
-use crate::catalog::role::Audited;
-use crate::expr::Env;
+use crdb_sql_catalog::CatalogData;
+use crdb_sql_catalog::acl::Mask;
+use crdb_sql_catalog::role::Audited;
+use crdb_sql_expr::Env;
+use crdb_sql_runtime::activity::StatementText;
 
 /// The audit state of a session.
 #[derive(Default)]

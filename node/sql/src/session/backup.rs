@@ -5,6 +5,15 @@ use std::time::Duration;
 
 use crdb_kv::AsOf;
 use crdb_settings::Version;
+use crdb_sql_backup::{
+    Arguments, BackupMode, BackupRunner, BackupSpec, Connection, RestoreOptions, RestoreRunner,
+    RestoreSpec, RestoreTargets, Targets, backup_error,
+};
+use crdb_sql_catalog::{Need, Object, named_schemas};
+use crdb_sql_plan::analyze::{Params, undefined_database};
+use crdb_sql_runtime::jobs::JobRunner;
+use crdb_sql_runtime::kv::Batch;
+use crdb_sql_schema::resolve_grantee;
 use crdb_sqlfront::ast::{
     Argument, Backup, BackupOptions, BackupStatement, BackupTargets, CancelIds, CollectionUris,
     Expr, Grant, GrantAction, Privilege, Restore,
@@ -15,16 +24,6 @@ use futures::FutureExt as _;
 use super::backup_columns::columns;
 use super::run::read_only_error;
 use super::{CancelFlag, ExecResult, Notice, Session};
-use crate::analyze::undefined_database;
-use crate::backup::{
-    Arguments, BackupMode, BackupRunner, BackupSpec, Connection, RestoreOptions, RestoreRunner,
-    RestoreSpec, RestoreTargets, Targets, backup_error,
-};
-use crate::catalog::{Need, Object, named_schemas};
-use crate::context::Params;
-use crate::jobs::JobRunner;
-use crate::kv::Batch;
-use crate::schema::resolve_grantee;
 
 /// A job that a statement is about to start.
 enum JobSpec {

@@ -1,9 +1,8 @@
 //! The result columns of the statements on backups.
 
+use crdb_sql_plan::physical::Column;
 use crdb_sqlfront::ast::{Backup, BackupStatement, Restore};
 use crdb_value::SqlType as S;
-
-use crate::plan::Column;
 
 /// The result of a job that has succeeded. `index_entries` is always NULL.
 const JOB_COLUMNS: [(&str, S); 6] = [

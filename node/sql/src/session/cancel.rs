@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use crdb_sql_plan::analyze::{Params, constant};
+use crdb_sql_runtime::activity::{CancelTarget, format_id};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{CancelIds, CancelKind};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::{CancelFlag, ExecResult, Session};
-use crate::activity::{CancelTarget, format_id};
-use crate::analyze::constant;
-use crate::context::Params;
 
 impl Session {
     /// Cancels statements or sessions on any node, and stops at the first failure. Targets in this
@@ -68,7 +67,13 @@ impl Session {
         let values = match &statement.ids {
             CancelIds::One(id) => {
                 let snapshot = self.begin_statement().await?;
-                vec![constant(&self.info, &snapshot, id, TypeSpec::plain(S::Text), params)?]
+                vec![constant(
+                    self.info.analysis(),
+                    &snapshot,
+                    id,
+                    TypeSpec::plain(S::Text),
+                    params,
+                )?]
             }
             CancelIds::Query(query) => {
                 let (columns, rows) = self.run_nested_query(query, params, cancel).await?;

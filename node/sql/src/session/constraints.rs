@@ -1,14 +1,14 @@
 //! SET CONSTRAINTS, and the deferred checks of a transaction.
 
+use crdb_sql_catalog::TableUse;
+use crdb_sql_exec::{ExecCtx, StatementTxn, check_deferred};
+use crdb_sql_plan::analyze::{display_name, job_rules, object_name};
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::retry::RetryState;
 use super::txn::{is_retryable, no_transaction};
 use super::{CancelFlag, ExecResult, Notice, Session, Severity};
-use crate::analyze::{display_name, job_rules, object_name};
-use crate::catalog::TableUse;
-use crate::exec::{ExecCtx, StatementTxn, check_deferred};
 
 impl Session {
     /// Names the schema of the table that an error is about. Among tables of one name, those that
@@ -46,7 +46,7 @@ impl Session {
                 let catalog = Box::pin(schema.pin()).await?.data();
                 Some(open.deferred.replanned(|key| {
                     let Some(child) = catalog.element_table(key.desc.oid) else { return Ok(None) };
-                    let (rules, _) = job_rules(&self.info, &catalog, child)?;
+                    let (rules, _) = job_rules(self.info.analysis(), &catalog, child)?;
                     Ok(rules.foreign_keys.into_iter().find(|it| it.desc.oid == key.desc.oid))
                 })?)
             }
@@ -120,7 +120,7 @@ impl Session {
             let has = |schema, _: &str| having(schema).next().is_some();
             let name = object_name(&self.info.env.path, &snapshot, written, has)?;
             let tables = having(name.schema);
-            let deferrable = |table: &std::sync::Arc<crate::catalog::TableDesc>| {
+            let deferrable = |table: &std::sync::Arc<crdb_sql_catalog::TableDesc>| {
                 table
                     .elements
                     .foreign_keys

@@ -1,5 +1,8 @@
 //! BEGIN, COMMIT, ROLLBACK, savepoints and SET TRANSACTION.
 
+use crdb_sql_exec as exec;
+use crdb_sql_expr::Vars;
+use crdb_sql_runtime::kv::{retry_error, txn_error};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{Statement, TransactionModes};
 use crdb_value::{Result, SqlError, SqlState};
@@ -10,9 +13,6 @@ use super::txn::{
 };
 use super::variable_scope::ScopeEnd;
 use super::{CancelFlag, ExecResult, Notice, Session, Severity};
-use crate::exec;
-use crate::expr::Vars;
-use crate::kv::{retry_error, txn_error};
 
 fn tagged(tag: &str) -> ExecResult {
     ExecResult { tag: tag.to_owned(), ..ExecResult::default() }

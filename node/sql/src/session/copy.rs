@@ -6,6 +6,14 @@
 
 use std::sync::Arc;
 
+use crdb_sql_catalog::acl::INSERT;
+use crdb_sql_catalog::limits::Limits;
+use crdb_sql_catalog::{Access, CatalogData, ColumnDesc};
+use crdb_sql_plan::analyze::user_table;
+use crdb_sql_plan::physical::{Column, Prepared};
+use crdb_sql_runtime::activity::{StatementGuard, StatementText};
+use crdb_sql_runtime::kv::retry_error;
+use crdb_sql_runtime::yield_budget::YieldBudget;
 use crdb_sqlfront::ast::{CopyTarget, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::copy::{
@@ -15,14 +23,6 @@ use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 
 use super::inferred_types::reads_alike;
 use super::{CancelFlag, ExecResult, Execution, Notice, Session, Severity};
-use crate::activity::{StatementGuard, StatementText};
-use crate::analyze::user_table;
-use crate::catalog::acl::INSERT;
-use crate::catalog::{Access, CatalogData, ColumnDesc};
-use crate::kv::retry_error;
-use crate::limits::Limits;
-use crate::plan::{Column, Prepared};
-use crate::yield_budget::YieldBudget;
 
 /// The state of a running COPY ... FROM STDIN.
 #[derive(Debug)]
@@ -160,7 +160,8 @@ impl Session {
         let mut list: Vec<String> = named.iter().map(ToString::to_string).collect();
         // The query reports a failed transaction, or a name that is not a table's.
         let snapshot = self.begin_statement().await.ok();
-        let table = snapshot.as_ref().and_then(|it| user_table(&self.info, it, name).ok());
+        let table =
+            snapshot.as_ref().and_then(|it| user_table(self.info.analysis(), it, name).ok());
         let columns = table.map_or(&[][..], |it| it.columns());
         if columns.iter().any(|it| it.generated.is_some()) {
             let is_named = |it: &&ColumnDesc| named.iter().any(|name| name.value == it.name);
@@ -186,7 +187,7 @@ impl Session {
         self.check_usable(&statement)?;
         self.authorize(&statement).await?;
         let snapshot = self.begin_statement().await?;
-        let table = user_table(&self.info, &snapshot, name)?;
+        let table = user_table(self.info.analysis(), &snapshot, name)?;
         let table = table.check(&self.info.env.rights, Access::AnyColumn(INSERT));
         let table = table.inspect_err(|error| self.audit_refusal(error))?;
         let mut columns: Vec<ColumnDesc> = Vec::new();

@@ -10,6 +10,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_proto::kv::Isolation;
+use crdb_sql_catalog::acl::CREATE;
+use crdb_sql_catalog::{Access, CatalogData};
+use crdb_sql_plan::analyze::{Params, new_name, new_table};
+use crdb_sql_plan::physical::Prepared;
+use crdb_sql_runtime::kv::retry_error;
 use crdb_sqlfront::ast::{CreateTable, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, SqlState, SqlType};
@@ -18,12 +23,6 @@ use super::ddl::with_notices;
 use super::retry::RetryState;
 use super::txn::Modes;
 use super::{CancelFlag, ExecResult, Session};
-use crate::analyze::{new_name, new_table};
-use crate::catalog::acl::CREATE;
-use crate::catalog::{Access, CatalogData};
-use crate::context::Params;
-use crate::kv::retry_error;
-use crate::plan::Prepared;
 
 /// One execution of a CREATE TABLE.
 #[derive(Clone, Copy)]
@@ -110,10 +109,10 @@ impl Session {
         self.begin_statement().await?;
         self.prepare_persistence(&parsed.statement).await?;
         let catalog = self.begin_statement().await?.data();
-        let (info, name) = (&self.info, new_name(&self.info, &catalog, &create.name)?);
+        let (info, name) = (&self.info, new_name(self.info.analysis(), &catalog, &create.name)?);
         let name = name.check(&info.env.rights, Access::Privilege(CREATE))?;
         let columns = query.and_then(|it| it.columns.as_deref()).unwrap_or_default();
-        let analyze = |catalog: &CatalogData| new_table(info, catalog, create, columns);
+        let analyze = |catalog: &CatalogData| new_table(info.analysis(), catalog, create, columns);
         let tag = if query.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
         let created = match self.services.schema.create_table(info, &analyze, false).await {
             Err(error) if create.if_not_exists && catalog.has_relation(name.schema, &name.name) => {

@@ -6,10 +6,10 @@
 
 use std::collections::VecDeque;
 
+use crdb_sql_expr::row_memory;
+use crdb_sql_runtime::memory::Account;
 use crdb_sqlfront::ast::FetchDirection;
 use crdb_value::{Result, Row, SqlError, SqlState};
-
-use crate::memory::{Account, row_memory};
 
 /// A movement over consecutive rows. It stops early at either end.
 #[derive(Clone, Copy, Debug, Default)]

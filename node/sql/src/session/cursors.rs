@@ -13,15 +13,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crdb_sql_expr::row_memory;
+use crdb_sql_plan::named::CursorDesc;
+use crdb_sql_runtime::yield_budget::YieldBudget;
 use crdb_value::{Result, Row, SqlError, SqlState};
 
 use super::cursor_rows::{CursorRows, Movement, Step};
 use super::open_result::SharedResult;
 use super::result_rights::ResultRights;
 use super::{CancelFlag, Session};
-use crate::memory::row_memory;
-use crate::named::CursorDesc;
-use crate::yield_budget::YieldBudget;
 
 /// An open cursor.
 pub(super) struct OpenCursor {

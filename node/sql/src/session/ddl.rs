@@ -3,6 +3,13 @@
 use std::sync::Arc;
 
 use crdb_settings::{Dialect, Version};
+use crdb_sql_catalog::{Access, Identity, Need, Object, TableDesc, TableName, undefined_index};
+use crdb_sql_plan::analyze::{
+    apply_partitioning, index_name, is_index_name, new_name, new_table, table_name, user_table,
+    with_primary_key,
+};
+use crdb_sql_runtime::catalog_cache::Snapshot;
+use crdb_sql_schema::{ElementName, SchemaStatement, resolve_role};
 use crdb_sqlfront::ast::{DropBehavior, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, SqlError, SqlState};
@@ -11,14 +18,6 @@ use futures::FutureExt as _;
 use super::login::variable_change;
 use super::utility::{tagged, unsupported_statement};
 use super::{CancelFlag, ExecResult, Notice, Session};
-use crate::analyze::{
-    apply_partitioning, index_name, is_index_name, new_name, new_table, table_name, user_table,
-    with_primary_key,
-};
-use crate::catalog::{
-    Access, Identity, Need, Object, Snapshot, TableDesc, TableName, undefined_index,
-};
-use crate::schema::{ElementName, SchemaStatement, resolve_role};
 
 pub(super) fn with_notices(tag: &str, notices: Vec<String>) -> ExecResult {
     ExecResult { notices: notices.into_iter().map(Notice::new).collect(), ..tagged(tag) }
@@ -80,7 +79,7 @@ impl Session {
             .schema
             .create_table(
                 &self.info,
-                &|catalog| new_table(info, catalog, create, &[]),
+                &|catalog| new_table(info.analysis(), catalog, create, &[]),
                 if_not_exists,
             )
             .await;
@@ -205,7 +204,7 @@ impl Session {
 
     async fn relation_name(&mut self, name: &ast::ObjectName) -> Result<TableName> {
         let snapshot = self.begin_statement().await?;
-        table_name(&self.info, &snapshot, name)
+        table_name(self.info.analysis(), &snapshot, name)
     }
 
     /// Resolves the name in an ALTER, and returns false with it if IF EXISTS skips the statement.
@@ -215,12 +214,12 @@ impl Session {
         if_exists: bool,
     ) -> Result<(TableName, bool)> {
         let snapshot = self.begin_statement().await?;
-        let name = match table_name(&self.info, &snapshot, name) {
+        let name = match table_name(self.info.analysis(), &snapshot, name) {
             Err(error) if if_exists && error.code == SqlState::INVALID_SCHEMA_NAME => {
                 let name = ast::ObjectName::unqualified(name.last().clone());
                 TableName {
                     schema: TableName::NO_SCHEMA,
-                    ..table_name(&self.info, &snapshot, &name)?
+                    ..table_name(self.info.analysis(), &snapshot, &name)?
                 }
             }
             resolved => resolved?,
@@ -237,16 +236,16 @@ impl Session {
         let snapshot = self.begin_statement().await?;
         let mut found = Vec::new();
         for name in names {
-            match table_name(&self.info, &snapshot, name) {
+            match table_name(self.info.analysis(), &snapshot, name) {
                 Ok(name) => found.push(name),
                 Err(error) if if_exists && error.code == SqlState::INVALID_CATALOG_NAME => {}
                 Err(error) if if_exists && error.code == SqlState::INVALID_SCHEMA_NAME => {
                     self.pending_notices.push(Notice::new(format!("{}, skipping", error.message)));
                 }
                 Err(error) if error.code == SqlState::INVALID_CATALOG_NAME => {
-                    return Err(crate::catalog::undefined_table(&crate::analyze::display_name(
-                        name,
-                    )));
+                    return Err(crdb_sql_catalog::undefined_table(
+                        &crdb_sql_plan::analyze::display_name(name),
+                    ));
                 }
                 Err(error) => return Err(error),
             }
@@ -262,7 +261,7 @@ impl Session {
             return Err(error);
         };
         let (schema, name) =
-            (new_name(&self.info, catalog, &create.name)?.id(), create.name.last());
+            (new_name(self.info.analysis(), catalog, &create.name)?.id(), create.name.last());
         if !catalog.has_live_relation(schema, name.as_str()) {
             return Err(error);
         }
@@ -381,10 +380,10 @@ impl Session {
     ) -> Result<Option<TableName>> {
         let snapshot = self.begin_statement().await?;
         if written.index.is_some() {
-            let name = table_name(&self.info, &snapshot, &written.table)?;
+            let name = table_name(self.info.analysis(), &snapshot, &written.table)?;
             return Ok(snapshot.has_relation(name.schema, &name.name).then_some(name));
         }
-        let name = index_name(&self.info, &snapshot, &written.table)?;
+        let name = index_name(self.info.analysis(), &snapshot, &written.table)?;
         let shows_row_ids = self.info.env.dialect == Dialect::CockroachDb;
         let tables = snapshot.tables_with_index(name.schema, &name.name);
         let mut tables = tables.filter(|it| shows_row_ids || is_index_name(it, &name.name));
@@ -410,7 +409,8 @@ impl Session {
         }
         let catalog = self.begin_statement().await?.data();
         let statement = self.schema_statement(source);
-        let new_key = |table: &TableDesc| with_primary_key(statement.info, &catalog, table, add);
+        let new_key =
+            |table: &TableDesc| with_primary_key(statement.info.analysis(), &catalog, table, add);
         node.schema.rewrite_table(&statement, &name, &new_key, None).await
     }
 
@@ -430,7 +430,12 @@ impl Session {
             (node.schema.placement().await?, self.schema_statement(source));
         let new_key = |table: &TableDesc| {
             alter.of.index.iter().try_for_each(|index| table.check_index(&index.value))?;
-            apply_partitioning(statement.info, &catalog, table, alter.partition_by.as_ref())
+            apply_partitioning(
+                statement.info.analysis(),
+                &catalog,
+                table,
+                alter.partition_by.as_ref(),
+            )
         };
         node.schema.rewrite_table(&statement, &name, &new_key, Some(&placement)).await
     }
@@ -452,7 +457,8 @@ impl Session {
         let mut tables: Vec<_> = names
             .iter()
             .map(|name| {
-                user_table(&self.info, &catalog, name)?.check(&self.info.env.rights, Access::Owner)
+                user_table(self.info.analysis(), &catalog, name)?
+                    .check(&self.info.env.rights, Access::Owner)
             })
             .collect::<Result<_>>()?;
         if let Some(database) =

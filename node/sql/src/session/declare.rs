@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use crdb_sql_plan::named::CursorDesc;
+use crdb_sql_plan::physical::Prepared;
+use crdb_sql_runtime::memory::Account;
+use crdb_sql_runtime::yield_budget::YieldBudget;
 use crdb_sqlfront::ast::Statement;
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, Row, SqlError, SqlState};
@@ -13,10 +17,6 @@ use super::prepare::{check_columns, text_of};
 use super::result_rights::ResultRights;
 use super::results::RowSource;
 use super::{CancelFlag, Effect, ExecResult, Execution, RemainingRows, Session};
-use crate::memory::Account;
-use crate::named::CursorDesc;
-use crate::plan::Prepared;
-use crate::yield_budget::YieldBudget;
 
 /// A portal of the protocol whose statement has run.
 #[derive(Debug)]

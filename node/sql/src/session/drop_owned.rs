@@ -1,17 +1,17 @@
 //! DROP OWNED, which drops the objects of roles and revokes their privileges in one transaction.
 
 use crdb_settings::Version;
+use crdb_sql_catalog::role::{ROOT_ROLE, RoleId};
+use crdb_sql_catalog::{CatalogData, Need, Object};
+use crdb_sql_plan::analyze::Params;
+use crdb_sql_runtime::kv::retry_error;
+use crdb_sql_schema::resolve_role;
 use crdb_sqlfront::ast::{AccessStatement, DropBehavior, ObjectName, RoleSpec, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::retry::RetryState;
 use super::{CancelFlag, ExecResult, Notice, Session};
-use crate::catalog::role::{ROOT_ROLE, RoleId};
-use crate::catalog::{CatalogData, Need, Object};
-use crate::context::Params;
-use crate::kv::retry_error;
-use crate::schema::resolve_role;
 
 /// One execution of a DROP OWNED.
 #[derive(Clone, Copy)]

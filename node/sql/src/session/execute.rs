@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use crdb_sql_plan::physical::{Prepared, StatementPlan};
+use crdb_sql_runtime::activity::{CancelFlag, StatementText};
 use crdb_sqlfront::ast::Statement;
 use crdb_value::{Datum, Result, SqlError, SqlState};
 
@@ -12,8 +14,6 @@ use super::statements::execute_of;
 use super::txn::OpenTxn;
 use super::variable_scope::ScopeEnd;
 use super::{ExecResult, Execution, Session};
-use crate::activity::{CancelFlag, StatementText};
-use crate::plan::{Prepared, StatementPlan};
 
 impl Session {
     /// Runs a statement and buffers its whole result. If `last` is set, the statement ends its
@@ -183,7 +183,8 @@ impl Session {
         {
             self.open(self.defaults, false);
         }
-        let params = crate::context::Params { types: &prepared.param_types, values: params };
+        let params =
+            crdb_sql_plan::analyze::Params { types: &prepared.param_types, values: params };
         let done = match &prepared.parsed.statement {
             Statement::Fetch(fetch) => return Box::pin(self.fetch_statement(request, fetch)).await,
             Statement::Declare(declare) => Box::pin(self.declare(request, declare)).await,

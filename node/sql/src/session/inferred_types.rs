@@ -6,14 +6,14 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use crdb_sql_plan::physical::{Prepared, UnnamedStatement};
+use crdb_sql_runtime::catalog_cache::Snapshot;
+use crdb_sql_runtime::kv::retry_error;
 use crdb_sqlfront::ast::Statement;
 use crdb_value::{Result, SqlType};
 
 use super::Session;
 use super::prepare::given_types;
-use crate::catalog::Snapshot;
-use crate::kv::retry_error;
-use crate::plan::{Prepared, UnnamedStatement};
 
 /// Whether a client that gave the types `param_oids` has left that of a parameter open.
 pub(super) fn has_inferred(prepared: &Prepared, param_oids: &[u32]) -> bool {

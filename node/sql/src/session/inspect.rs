@@ -9,17 +9,17 @@ use std::time::Duration;
 
 use crdb_keys::{Span, layout};
 use crdb_kv::{AsOf, Txn, TxnOptions};
+use crdb_sql_catalog::{Access, CatalogData, Need, PlanNeeds, ResolvedTable, TableDesc};
+use crdb_sql_exec::{ExecCtx, Problem, ProblemKind, StatementTxn, Verifier};
+use crdb_sql_plan::analyze::{inspected_table, undefined_database, verified_rules};
+use crdb_sql_plan::physical::{Column, TableRules};
+use crdb_sql_runtime::activity::WriteFlag;
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_runtime::kv::Batch;
 use crdb_sqlfront::ast::{Inspect, InspectTarget};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType};
 
 use super::{CancelFlag, ExecResult, Notice, Session};
-use crate::activity::WriteFlag;
-use crate::analyze::{inspected_table, undefined_database, verified_rules};
-use crate::catalog::{Access, CatalogData, Need, PlanNeeds, ResolvedTable, TableDesc};
-use crate::context::SessionInfo;
-use crate::exec::{ExecCtx, Problem, ProblemKind, StatementTxn, Verifier};
-use crate::kv::Batch;
-use crate::plan::{Column, TableRules};
 
 /// Returns the result columns of INSPECT.
 pub(super) fn columns() -> Vec<Column> {
@@ -179,7 +179,7 @@ impl Session {
         let tables = self.inspected_tables(&catalog, &inspect.target)?;
         PlanNeeds::of_reads(&tables).check_historical(&self.info.env.rights, &catalog)?;
         for table in tables {
-            let (rules, skipped) = verified_rules(&inspector.info, &catalog, &table)?;
+            let (rules, skipped) = verified_rules(inspector.info.analysis(), &catalog, &table)?;
             notices.extend(skipped.into_iter().map(Notice::new));
             inspector.inspect_table(&rules, &mut report).await.map_err(|error| {
                 let name = catalog.full_name(table.schema, &table.name);
@@ -199,7 +199,8 @@ impl Session {
         let env = &self.info.env;
         let mut tables: Vec<ResolvedTable<'_>> = match target {
             InspectTarget::Tables(names) => {
-                let tables = names.iter().map(|it| inspected_table(&self.info, catalog, it));
+                let tables =
+                    names.iter().map(|it| inspected_table(self.info.analysis(), catalog, it));
                 tables.collect::<Result<_>>()?
             }
             InspectTarget::Database(name) => {

@@ -3,10 +3,10 @@
 //!
 //! Invariant: 57014 means that the statement has no effect.
 
+use crdb_sql_runtime::context::PublishedChange;
 use crdb_value::{SqlError, SqlState};
 
 use super::Session;
-use crate::context::PublishedChange;
 
 impl Session {
     /// Like [`Self::fail`], and returns the error for the client. An interruption becomes 40003 if

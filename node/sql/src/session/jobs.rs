@@ -1,13 +1,12 @@
 //! PAUSE, RESUME and CANCEL JOB.
 
+use crdb_sql_catalog::{Need, Object};
+use crdb_sql_plan::analyze::{Params, constant};
+use crdb_sql_runtime::jobs::JobKind;
 use crdb_sqlfront::ast::{CancelIds, ControlJobs, JobCommand, SystemPrivilege};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::{CancelFlag, ExecResult, Session};
-use crate::analyze::constant;
-use crate::catalog::{Need, Object};
-use crate::context::Params;
-use crate::jobs::JobKind;
 
 impl Session {
     /// Fails unless the job is the user's own, or the user may control all. Only a user who could
@@ -46,7 +45,13 @@ impl Session {
         let ids = match ids {
             CancelIds::One(id) => {
                 let snapshot = self.begin_statement().await?;
-                vec![constant(&self.info, &snapshot, id, TypeSpec::plain(SqlType::Int8), params)?]
+                vec![constant(
+                    self.info.analysis(),
+                    &snapshot,
+                    id,
+                    TypeSpec::plain(SqlType::Int8),
+                    params,
+                )?]
             }
             CancelIds::Query(query) => match self.run_nested_query(query, params, cancel).await? {
                 (columns, rows) if matches!(&*columns, [only] if only.ty.is_int()) => rows.concat(),

@@ -3,17 +3,18 @@
 
 use bytes::Bytes;
 use crdb_proto::admin::Liveness;
+use crdb_sql_catalog::role::PUBLIC_ROLE;
+use crdb_sql_catalog::{CatalogData, DatabaseDesc, Need};
+use crdb_sql_expr::{DUMPED_DIALECT, Vars};
+use crdb_sql_plan::analyze::undefined_database;
+use crdb_sql_runtime::catalog_cache::Snapshot;
+use crdb_sql_schema::VariableChange;
 use crdb_sqlfront::ast::SetValue;
 use crdb_value::{Result, SqlError, SqlState};
 use futures::future::join_all;
 
 use super::utility::{setting_list, setting_text};
 use super::{Notice, Session, Severity};
-use crate::analyze::undefined_database;
-use crate::catalog::role::PUBLIC_ROLE;
-use crate::catalog::{CatalogData, DatabaseDesc, Need, Snapshot};
-use crate::expr::{DUMPED_DIALECT, Vars};
-use crate::schema::VariableChange;
 
 /// Checks the SET or RESET of a default. Only that `of_role` may choose a role.
 pub(super) fn variable_change(

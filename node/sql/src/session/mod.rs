@@ -67,6 +67,16 @@ pub use api::{Effect, ExecResult, Notice, SessionArgs, Severity};
 pub use copy::{CopyGuard, CopyIn, CopyLines, CopyOut};
 use crdb_kv::AsOf;
 use crdb_settings::{DEFAULT_DIALECT, Dialect, RESULTS_BUFFER_SIZE};
+use crdb_sql_catalog::{CatalogData, DEFAULT_DATABASE, Identity, PathSource, Rights, SearchPath};
+use crdb_sql_expr::func::version_text;
+use crdb_sql_expr::{Env, Vars, backend_pid};
+use crdb_sql_plan::physical::{PlanSettings, UnnamedStatement};
+use crdb_sql_runtime::activity::{
+    CancelFlag, ClientInfo, SessionGuard, StatementGuard, StatementText, WriteFlag, format_id,
+};
+use crdb_sql_runtime::catalog_cache::Snapshot;
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_runtime::statement_stats::StatsScope;
 use crdb_sqlfront::ast;
 use crdb_value::datetime::parse_zone;
 use crdb_value::{DateOrder, FormatSettings, Result, SqlError};
@@ -76,18 +86,7 @@ pub use results::{Execution, RemainingRows};
 pub use txn::TransactionStatus;
 use txn::{Modes, OpenTxn};
 
-use crate::activity::{
-    CancelFlag, ClientInfo, SessionGuard, StatementGuard, StatementText, WriteFlag, format_id,
-};
-use crate::catalog::{
-    CatalogData, DEFAULT_DATABASE, Identity, PathSource, Rights, SearchPath, Snapshot,
-};
-use crate::context::SessionInfo;
-use crate::expr::{Env, Vars, backend_pid};
-use crate::func::version_text;
 use crate::node::SqlNode;
-use crate::plan::{PlanSettings, UnnamedStatement};
-use crate::statement_stats::StatsScope;
 use crate::tables::CatalogNames;
 
 /// A client's session.

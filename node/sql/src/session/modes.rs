@@ -3,12 +3,12 @@
 
 use crdb_proto::kv::{Isolation, TxnPriority};
 use crdb_settings::READ_COMMITTED_ENABLED;
+use crdb_sql_expr::{TxnVariables, Vars};
 use crdb_sqlfront::ast::{BeginMode, IsolationLevel, TransactionModes};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::Session;
 use super::txn::{Modes, TransactionStatus};
-use crate::expr::{TxnVariables, Vars};
 
 /// Returns the isolation level that is provided for a requested one, as session variables spell it.
 fn level_name(level: IsolationLevel) -> &'static str {

@@ -6,13 +6,13 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 
 use crdb_kv::Txn;
+use crdb_sql_exec::{Cursor, RowBatch};
+use crdb_sql_expr::row_memory;
+use crdb_sql_runtime::memory::{Account, spill_allowance};
+use crdb_sql_runtime::node::NodeRuntime;
+use crdb_sql_runtime::temp::{RunReader, RunWriter};
 use crdb_value::{Result, SqlError};
 use parking_lot::Mutex;
-
-use crate::exec::{Cursor, RowBatch};
-use crate::memory::{Account, row_memory, spill_allowance};
-use crate::runtime::NodeRuntime;
-use crate::temp::{RunReader, RunWriter};
 
 /// An open result, shared between its handle and its transaction. `None` once the transaction has
 /// ended.

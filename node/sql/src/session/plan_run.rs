@@ -4,19 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_kv::Txn;
+use crdb_sql_exec::{
+    Cursor, DeferredChecks, ExecCtx, QueryContext, StatementTxn, WriteOutcome, commit_statement,
+    finish_statement, run_delete, run_insert, run_staged, run_update,
+};
+use crdb_sql_plan::physical::{CachedPlan, Profile, QueryPlan, StagedPlan, StatementPlan};
+use crdb_sql_runtime::activity::WriteFlag;
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_runtime::memory::{Account, HeldMemory};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::open_result::OpenResult;
 use super::txn::no_transaction;
 use super::{CancelFlag, ExecResult};
-use crate::activity::WriteFlag;
-use crate::context::SessionInfo;
-use crate::exec::{
-    Cursor, DeferredChecks, ExecCtx, QueryContext, StatementTxn, WriteOutcome, commit_statement,
-    finish_statement, run_delete, run_insert, run_staged, run_update,
-};
-use crate::memory::{Account, HeldMemory};
-use crate::plan::{CachedPlan, Profile, QueryPlan, StagedPlan, StatementPlan};
 
 /// The inputs for running one plan.
 pub(super) struct PlanRun<'a> {
@@ -41,8 +41,9 @@ pub(super) enum PlanResult {
 }
 
 fn explain_result(info: &SessionInfo, lines: &[String]) -> ExecResult {
-    let shown =
-        lines.iter().filter(|line| info.pushes_down() || !crate::plan::describes_pushdown(line));
+    let shown = lines
+        .iter()
+        .filter(|line| info.pushes_down() || !crdb_sql_plan::physical::describes_pushdown(line));
     let rows = shown.map(|line| vec![Datum::text(line.as_str())]).collect();
     ExecResult { rows, tag: "EXPLAIN".to_owned(), ..ExecResult::default() }
 }

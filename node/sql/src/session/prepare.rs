@@ -4,6 +4,12 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use crdb_sql_plan::analyze;
+use crdb_sql_plan::analyze::Analyzed;
+use crdb_sql_plan::physical::{CachedPlan, Column, PlanTables, Prepared, StatementPlan};
+use crdb_sql_runtime::activity::StatementText;
+use crdb_sql_runtime::catalog_cache::{PRIVATE_VERSION, Snapshot};
+use crdb_sql_schema::DeadlockCheck;
 use crdb_sqlfront::ast::Statement;
 use crdb_sqlfront::{Parsed, Template};
 use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
@@ -12,12 +18,6 @@ use parking_lot::Mutex;
 use super::inferred_types::has_inferred;
 use super::txn::{OpenTxn, is_retryable};
 use super::{CancelFlag, Session, TransactionStatus, backup_columns, control, inspect, ranges};
-use crate::activity::StatementText;
-use crate::analyze;
-use crate::analyze::Analyzed;
-use crate::catalog::{PRIVATE_VERSION, Snapshot};
-use crate::plan::{CachedPlan, Column, PlanTables, Prepared, StatementPlan};
-use crate::schema::DeadlockCheck;
 use crate::tables::show::show_columns;
 
 /// The version of a plan that does not depend on the catalog.
@@ -158,8 +158,13 @@ impl Session {
         given: &[Option<SqlType>],
     ) -> Result<Prepared> {
         let placeholders = usize::from(parsed.placeholders);
-        let Analyzed { plan, columns, params, tables } =
-            analyze::analyze(&self.info, snapshot, &parsed.statement, placeholders, given)?;
+        let Analyzed { plan, columns, params, tables } = analyze::analyze(
+            self.info.analysis(),
+            snapshot,
+            &parsed.statement,
+            placeholders,
+            given,
+        )?;
         let columns = match (&parsed.statement, columns) {
             (Statement::Show(show), _) => Some(show_columns(show)?),
             (Statement::Backup(statement), _) => backup_columns::columns(statement),

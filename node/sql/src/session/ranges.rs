@@ -9,20 +9,19 @@ use crdb_keys::{Key, Timestamp};
 use crdb_kv::SendError;
 use crdb_proto::kv;
 use crdb_proto::kv::request;
+use crdb_sql_catalog::Access;
+use crdb_sql_plan::analyze::{Params, constant};
+use crdb_sql_plan::physical::Column;
+use crdb_sql_runtime::kv::{Batch, sql};
+use crdb_sql_runtime::node::NodeRuntime;
+use crdb_sql_runtime::ranges::admin::split_range;
+use crdb_sql_runtime::ranges::{load, pretty};
 use crdb_sqlfront::ast::Statement;
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::cast::{CastContext, cast, cast_context};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::{CancelFlag, ExecResult, Session};
-use crate::analyze::constant;
-use crate::catalog::Access;
-use crate::context::Params;
-use crate::kv::{Batch, sql};
-use crate::plan::Column;
-use crate::ranges::admin::split_range;
-use crate::ranges::{load, pretty};
-use crate::runtime::NodeRuntime;
 use crate::tables::range_columns::{TableSpans, enforced_until, micros};
 use crate::tables::ranges::{split_key, table_of};
 
@@ -177,7 +176,7 @@ impl Session {
     async fn expiration(&mut self, at: &ast::Expr, params: Params<'_>) -> Result<Timestamp> {
         let snapshot = self.begin_statement().await?;
         let spec = TypeSpec::plain(S::TimestampTz);
-        let value = constant(&self.info, &snapshot, at, spec, params)?;
+        let value = constant(self.info.analysis(), &snapshot, at, spec, params)?;
         let now = self.info.env.format.now_micros;
         match value {
             Datum::TimestampTz(at) if at > now => {

@@ -10,6 +10,11 @@ use crdb_keys::{Key, Span, layout};
 use crdb_kv::SendError;
 use crdb_proto::kv;
 use crdb_proto::kv::{ReplicaType, request};
+use crdb_sql_plan::analyze::{Params, constant};
+use crdb_sql_runtime::kv::Batch;
+use crdb_sql_runtime::node::NodeRuntime;
+use crdb_sql_runtime::ranges::admin::{enqueue, rebalance_range};
+use crdb_sql_runtime::ranges::{load, pretty, status};
 use crdb_sqlfront::ast;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S, TypeSpec};
 use futures::stream::StreamExt as _;
@@ -17,12 +22,6 @@ use futures::{FutureExt as _, stream};
 
 use super::ranges::bytes;
 use super::{CancelFlag, Session};
-use crate::analyze::constant;
-use crate::context::Params;
-use crate::kv::Batch;
-use crate::ranges::admin::{enqueue, rebalance_range};
-use crate::ranges::{load, pretty, status};
-use crate::runtime::NodeRuntime;
 use crate::tables::ranges::key_of;
 
 impl Session {
@@ -120,7 +119,7 @@ impl Session {
 
     async fn number(&mut self, value: &ast::Expr, what: &str, params: Params<'_>) -> Result<i64> {
         let snapshot = self.begin_statement().await?;
-        match constant(&self.info, &snapshot, value, TypeSpec::plain(S::Int8), params)? {
+        match constant(self.info.analysis(), &snapshot, value, TypeSpec::plain(S::Int8), params)? {
             Datum::Int(number) => Ok(number),
             _ => {
                 Err(SqlError::new(SqlState::NULL_NOT_ALLOWED, format!("the ID of {what} is NULL")))

@@ -3,11 +3,10 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crdb_sql_exec::recheck_rights;
+use crdb_sql_plan::physical::{CachedPlan, Prepared};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::Result;
-
-use crate::context::SessionInfo;
-use crate::exec::recheck_rights;
-use crate::plan::{CachedPlan, Prepared};
 
 /// The privileges that the unread rows of a result need: its plan, with the session that ran it.
 #[derive(Clone)]

@@ -22,6 +22,10 @@
 
 use std::sync::Weak;
 
+use crdb_sql_plan::named::CursorDesc;
+use crdb_sql_runtime::activity::StatementText;
+use crdb_sql_runtime::kv::retry_error;
+use crdb_sql_runtime::statement_stats::Measurement;
 use crdb_value::{Result, Row, SqlError, SqlState};
 use futures::future::BoxFuture;
 
@@ -30,10 +34,6 @@ use super::open_result::{OpenResult, SharedResult};
 use super::timeout::StatementClock;
 use super::txn::is_retryable;
 use super::{CancelFlag, ExecResult, Session};
-use crate::activity::StatementText;
-use crate::kv::retry_error;
-use crate::named::CursorDesc;
-use crate::statement_stats::Measurement;
 
 /// The outcome of a statement whose result may be streamed.
 #[derive(Debug)]

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use crdb_keys::Timestamp;
 use crdb_proto::kv::Isolation;
+use crdb_sql_plan::physical::StatementPlan;
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_runtime::kv::retry_error;
 use crdb_value::{Result, Retry, SqlError};
 
 use super::txn::{LogStep, is_retryable};
 use super::{CancelFlag, Execution, Session};
-use crate::context::SessionInfo;
-use crate::kv::retry_error;
-use crate::plan::StatementPlan;
 
 /// The automatic retries of one statement or commit: their number and the first cause.
 #[derive(Default)]

@@ -4,6 +4,10 @@ use std::sync::Arc;
 
 use crdb_kv::AsOf;
 use crdb_proto::kv::Isolation;
+use crdb_sql_catalog::denied;
+use crdb_sql_plan::physical::{CachedPlan, PlanTables, Prepared, StatementPlan};
+use crdb_sql_runtime::catalog_cache::Snapshot;
+use crdb_sql_schema::DeadlockCheck;
 use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 
 use super::plan_run::{PlanResult, PlanRun};
@@ -11,9 +15,6 @@ use super::prepare::text_of;
 use super::retry::RetryState;
 use super::txn::{LogStep, is_retryable, no_transaction};
 use super::{CancelFlag, ExecResult, Execution, Session};
-use crate::catalog::{Snapshot, denied};
-use crate::plan::{CachedPlan, PlanTables, Prepared, StatementPlan};
-use crate::schema::DeadlockCheck;
 
 impl Session {
     /// Runs a statement in its own transaction and commits it. A query with more than `buffer`
@@ -174,7 +175,7 @@ impl Session {
                 Ok(Execution::Partial(result, rest))
             }
             (Err(error), Some(mark)) if error.retry == Some(Retry::Conflict) => {
-                kv.rollback_to(mark).await.map_err(crate::kv::txn_error)?;
+                kv.rollback_to(mark).await.map_err(crdb_sql_runtime::kv::txn_error)?;
                 kv.release(mark);
                 Err(error)
             }
@@ -206,7 +207,7 @@ impl Session {
         self.buffer_results(cancel).await?;
         let open = self.open_transaction()?;
         if let Some(kv) = open.txn_if_begun() {
-            kv.refresh_to_present().await.map_err(crate::kv::txn_error)?;
+            kv.refresh_to_present().await.map_err(crdb_sql_runtime::kv::txn_error)?;
         }
         open.read_version = Some(version);
         Ok(())

@@ -2,14 +2,14 @@
 
 use crdb_keys::nanos;
 use crdb_settings::Version;
+use crdb_sql_backup::{Arguments, OnFailure, Schedule, Targets};
+use crdb_sql_plan::analyze::Params;
 use crdb_sqlfront::ast::{
     Backup, BackupOptions, BackupStatement, CancelIds, CreateSchedule, FullBackup, ScheduleCommand,
 };
 use crdb_value::{Datum, Interval, Result, Row, SqlError, SqlState, SqlType};
 
 use super::{CancelFlag, ExecResult, Notice, Session};
-use crate::backup::{Arguments, OnFailure, Schedule, Targets};
-use crate::context::Params;
 use crate::tables::backups::time;
 
 fn invalid(option: &str, expected: &str) -> SqlError {

@@ -4,6 +4,10 @@
 use std::sync::Arc;
 
 use crdb_settings::{CLUSTER_VERSION, Version};
+use crdb_sql_plan::analyze::check_early_needs;
+use crdb_sql_runtime::kv::retry_error;
+use crdb_sql_runtime::schema_txn::{Loan, LockWaitPolicy, SchemaTxn};
+use crdb_sql_schema::TxnChanger;
 use crdb_sqlfront::ast::Statement;
 use crdb_value::{Result, SqlError, SqlState};
 
@@ -13,10 +17,6 @@ use super::txn::{is_retryable, no_transaction};
 use super::utility::schema_change;
 use super::variable_scope::ScopeEnd;
 use super::{CancelFlag, ExecResult, Notice, Session};
-use crate::analyze::check_early_needs;
-use crate::kv::retry_error;
-use crate::schema::TxnChanger;
-use crate::schema_txn::{Loan, LockWaitPolicy, SchemaTxn};
 
 /// Whether a statement acts on ranges, replicas or the cluster, which no rollback can undo.
 fn is_never_transactional(statement: &Statement) -> bool {
@@ -66,7 +66,7 @@ impl Session {
         }
         let is_explicit = open.explicit;
         if let Some(catalog) = &self.rights_catalog {
-            check_early_needs(&self.info, catalog, statement)?;
+            check_early_needs(self.info.analysis(), catalog, statement)?;
         }
         if !is_explicit {
             return self.commit(cancel).await;

@@ -5,12 +5,12 @@
 
 use crdb_keys::layout;
 use crdb_settings::Kind;
+use crdb_sql_runtime::audit::AuditEvent;
+use crdb_sql_runtime::kv::Batch;
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::{CancelFlag, ExecResult, literal_text, version};
-use crate::audit::AuditEvent;
-use crate::kv::Batch;
 use crate::node::SqlNode;
 use crate::tables::settings::setting;
 

@@ -5,6 +5,9 @@
 
 use std::sync::Arc;
 
+use crdb_sql_plan::analyze::{Params, constant, parameter_types};
+use crdb_sql_plan::named::NamedStatement;
+use crdb_sql_plan::physical::{Column, Prepared};
 use crdb_sqlfront::ast::Statement;
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Datum, Result, SqlError, SqlType, TypeSpec};
@@ -13,10 +16,6 @@ use parking_lot::Mutex;
 use super::api::Request;
 use super::prepare::{check_columns, text_of};
 use super::{ExecResult, Session};
-use crate::analyze::{constant, parameter_types};
-use crate::context::Params;
-use crate::named::NamedStatement;
-use crate::plan::{Column, Prepared};
 
 /// Returns the EXECUTE that a statement is or explains.
 pub(super) fn execute_of(statement: &Statement) -> Option<&ast::Execute> {
@@ -83,7 +82,7 @@ impl Session {
         prepare: &ast::Prepare,
     ) -> Result<ExecResult> {
         let catalog = self.begin_statement().await?.data();
-        let types = parameter_types(&self.info, &catalog, &prepare.types)?;
+        let types = parameter_types(self.info.analysis(), &catalog, &prepare.types)?;
         let parsed = Arc::new(Parsed {
             statement: prepare.statement.clone().into(),
             text: text.to_owned(),
@@ -160,7 +159,7 @@ impl Session {
         self.set_transaction_time(self.txn.as_ref().map(|open| open.micros));
         let catalog = self.begin_statement().await?;
         let value = |(e, ty): (&ast::Expr, &SqlType)| {
-            constant(&self.info, &catalog, e, TypeSpec::plain(*ty), params)
+            constant(self.info.analysis(), &catalog, e, TypeSpec::plain(*ty), params)
         };
         execute.arguments.iter().zip(types).map(value).collect()
     }

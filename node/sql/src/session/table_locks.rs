@@ -4,6 +4,11 @@ use std::sync::Arc;
 
 use crdb_proto::kv::TxnMeta;
 use crdb_settings::Version;
+use crdb_sql_catalog::acl::{DELETE, INSERT, SELECT, TRUNCATE, UPDATE};
+use crdb_sql_catalog::{Access, CatalogData, DescState, LockMode, SchemaLock, TableDesc, TableUse};
+use crdb_sql_plan::analyze::user_table;
+use crdb_sql_runtime::schema_txn::LockWaitPolicy;
+use crdb_sql_schema::{DeadlockCheck, TxnChanger};
 use crdb_sqlfront::ast::{LockTable, ObjectName, TableLockMode};
 use crdb_value::{Result, Retry, SqlError};
 
@@ -11,11 +16,6 @@ use super::control::only_in_transaction;
 use super::run::read_only_error;
 use super::utility::tagged;
 use super::{CancelFlag, ExecResult, Session};
-use crate::analyze::user_table;
-use crate::catalog::acl::{DELETE, INSERT, SELECT, TRUNCATE, UPDATE};
-use crate::catalog::{Access, CatalogData, DescState, LockMode, SchemaLock, TableDesc, TableUse};
-use crate::schema::{DeadlockCheck, TxnChanger};
-use crate::schema_txn::LockWaitPolicy;
 
 impl Session {
     /// Finds a lock of another transaction that a statement with these uses has to wait for.
@@ -154,7 +154,7 @@ impl Session {
         let (mut locked, mut check) = (None, DeadlockCheck::default());
         loop {
             let snapshot = self.begin_statement().await?;
-            let table = match user_table(&self.info, &snapshot, name) {
+            let table = match user_table(self.info.analysis(), &snapshot, name) {
                 Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
                     Box::pin(self.wait_after_offline_error(&mut check, &error)).await?;

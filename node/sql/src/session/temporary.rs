@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use crdb_sql_catalog::OnCommit;
 use crdb_sqlfront::ast::{DiscardTarget, ObjectName, Persistence, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::run::read_only_error;
 use super::{CancelFlag, ExecResult, Notice, Session};
-use crate::catalog::OnCommit;
 
 /// Returns the name and the persistence of the relation that a statement creates.
 fn created_relation(statement: &Statement) -> Option<(&ObjectName, Persistence)> {

@@ -4,13 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdb_sql_runtime::activity::{CancelFlag, StatementGuard, WriteFlag};
+use crdb_sql_runtime::node::NodeRuntime;
 use crdb_value::{Result, SqlError, SqlState};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Either, select};
 
 use super::Session;
-use crate::activity::{CancelFlag, StatementGuard, WriteFlag};
-use crate::runtime::NodeRuntime;
 
 impl Session {
     /// Starts the clock of a statement whose client waits for rows.

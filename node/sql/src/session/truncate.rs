@@ -3,6 +3,12 @@
 use std::sync::Arc;
 
 use crdb_settings::Version;
+use crdb_sql_catalog::{
+    CatalogData, DescState, LockMode, Need, Object, TableDesc, TableName, ZoneObject,
+};
+use crdb_sql_runtime::catalog_cache::Snapshot;
+use crdb_sql_runtime::kv::retry_error;
+use crdb_sql_schema::truncated_tables;
 use crdb_sqlfront::ast::{DropBehavior, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, SqlState};
@@ -11,11 +17,6 @@ use super::ddl::with_notices;
 use super::prepare::{changed_keys_error, check_truncated};
 use super::txn::is_retryable;
 use super::{CancelFlag, ExecResult, Session};
-use crate::catalog::{
-    CatalogData, DescState, LockMode, Need, Object, Snapshot, TableDesc, TableName, ZoneObject,
-};
-use crate::kv::retry_error;
-use crate::schema::truncated_tables;
 
 /// The tables that a TRUNCATE empties.
 struct Targets {

@@ -30,16 +30,17 @@ use std::sync::Arc;
 
 use crdb_kv::{AsOf, SavepointId, TxnClient, TxnOptions};
 use crdb_proto::kv::{Isolation, TxnPriority};
+use crdb_sql_catalog::{CatalogData, SchemaLock, TableUse};
+use crdb_sql_exec::DeferredChecks;
+use crdb_sql_expr::Vars;
+use crdb_sql_plan::physical::Prepared;
+use crdb_sql_runtime::activity::TxnInfo;
+use crdb_sql_runtime::catalog_cache::{Snapshot, TablePin};
+use crdb_sql_runtime::schema_txn::{SchemaTxn, Staged};
+use crdb_sql_schema::TxnChanger;
 use crdb_value::{Datum, Retry, Row, SqlError, SqlState};
 
 use super::open_result::OpenResults;
-use crate::activity::TxnInfo;
-use crate::catalog::{CatalogData, SchemaLock, Snapshot, TablePin, TableUse};
-use crate::exec::DeferredChecks;
-use crate::expr::Vars;
-use crate::plan::Prepared;
-use crate::schema::TxnChanger;
-use crate::schema_txn::{SchemaTxn, Staged};
 
 /// The savepoint name of CockroachDB's client-side retry protocol.
 pub(super) const RESTART_SAVEPOINT: &str = "cockroach_restart";
@@ -456,7 +457,7 @@ impl OpenTxn {
         }
         if let Some(id) = id {
             let kv = self.txn_if_begun().ok_or_else(no_transaction)?;
-            kv.rollback_to(id).await.map_err(crate::kv::txn_error)?;
+            kv.rollback_to(id).await.map_err(crdb_sql_runtime::kv::txn_error)?;
             kv.unlock_since(id).await;
         }
         self.savepoints.truncate(at + 1);

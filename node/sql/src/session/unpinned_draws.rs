@@ -3,11 +3,12 @@
 //! A plan cannot pin such a sequence, so a restart does not wait for the transaction. Its ids would
 //! be handed out again, and it must not insert them afterwards.
 
+use crdb_sql_catalog::TableUse;
+use crdb_sql_runtime::catalog_cache::Snapshot;
+use crdb_sql_runtime::kv::retry_error;
 use crdb_value::Result;
 
 use super::Session;
-use crate::catalog::{Snapshot, TableUse};
-use crate::kv::retry_error;
 
 impl Session {
     /// Records the draws of a statement with these `uses` in the open transaction.

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crdb_sql_catalog::{Access, CatalogData, LockMode, TableName};
+use crdb_sql_plan::analyze::find_enum;
+use crdb_sql_runtime::kv::retry_error;
+use crdb_sql_schema::{SchemaStatement, dependent_columns};
 use crdb_sqlfront::ast::{AlterTableAction, DropBehavior, Ident, ObjectName, TypeStatement};
 use crdb_value::Result;
 
 use super::Session;
 use super::ddl::Source;
-use crate::analyze::find_enum;
-use crate::catalog::{Access, CatalogData, LockMode, TableName};
-use crate::kv::retry_error;
-use crate::schema::{SchemaStatement, dependent_columns};
 
 /// A column that DROP TYPE ... CASCADE drops.
 struct DependentColumn {

@@ -1,5 +1,9 @@
 //! Utility statements, which run without a plan: SET, SHOW, and the dispatch of all others.
 
+use crdb_sql_catalog::Need;
+use crdb_sql_expr::VarChange;
+use crdb_sql_plan::analyze::{Params, undefined_database};
+use crdb_sql_schema::DeadlockCheck;
 use crdb_sqlfront::ast::{SetScope, SetValue, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::names::quote_ident;
@@ -8,11 +12,6 @@ use futures::FutureExt as _;
 
 use super::drop_owned::DropOwned;
 use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, literal_text};
-use crate::analyze::undefined_database;
-use crate::catalog::Need;
-use crate::context::Params;
-use crate::expr::VarChange;
-use crate::schema::DeadlockCheck;
 use crate::tables::show::show_rows;
 
 /// The variable of SET SESSION AUTHORIZATION. It never changes, so setting it only resets the role.

@@ -1,11 +1,11 @@
 //! SET CLUSTER SETTING version, which finalizes an upgrade and waits for the end.
 
 use crdb_settings::Version;
+use crdb_sql_runtime::audit::AuditEvent;
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::{CancelFlag, ExecResult, literal_text};
-use crate::audit::AuditEvent;
 use crate::node::SqlNode;
 
 /// Runs SET CLUSTER SETTING version. RESET, which has no value, is rejected. If the statement is

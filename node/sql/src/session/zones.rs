@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use crdb_sql_catalog::{CatalogData, zone_error};
+use crdb_sql_plan::analyze::{Params, constant, zone_field_type};
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_schema::ZoneAuthor;
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::ZoneAction;
 use crdb_value::{Datum, Result, Retry, SqlType as S, TypeSpec};
 use crdb_zoneconfig::{Field, FieldValue, ZoneChange, ZoneError};
 
 use super::{ExecResult, Notice, Session};
-use crate::analyze::{constant, zone_field_type};
-use crate::catalog::{CatalogData, zone_error};
-use crate::context::{Params, SessionInfo};
-use crate::schema::ZoneAuthor;
 use crate::tables::zones::object;
 
 /// Evaluates the action of a CONFIGURE ZONE statement.
@@ -25,7 +25,7 @@ fn change(
         ZoneAction::Default => ZoneChange::Default,
         ZoneAction::Discard => ZoneChange::Discard,
         ZoneAction::Yaml(text) => {
-            match constant(info, catalog, text, TypeSpec::plain(S::Text), params)? {
+            match constant(info.analysis(), catalog, text, TypeSpec::plain(S::Text), params)? {
                 Datum::Text(text) => ZoneChange::Yaml(text.to_string()),
                 _ => ZoneChange::Discard,
             }
@@ -57,12 +57,20 @@ fn field_value(
     value: &ast::Expr,
     params: Params<'_>,
 ) -> Result<Option<FieldValue>> {
-    Ok(match constant(info, catalog, value, TypeSpec::plain(zone_field_type(field)), params)? {
-        Datum::Int(value) => Some(FieldValue::Int(value)),
-        Datum::Bool(value) => Some(FieldValue::Bool(value)),
-        Datum::Text(value) => Some(FieldValue::Text(value.to_string())),
-        _ => None,
-    })
+    Ok(
+        match constant(
+            info.analysis(),
+            catalog,
+            value,
+            TypeSpec::plain(zone_field_type(field)),
+            params,
+        )? {
+            Datum::Int(value) => Some(FieldValue::Int(value)),
+            Datum::Bool(value) => Some(FieldValue::Bool(value)),
+            Datum::Text(value) => Some(FieldValue::Text(value.to_string())),
+            _ => None,
+        },
+    )
 }
 
 impl Session {

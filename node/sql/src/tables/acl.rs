@@ -1,10 +1,10 @@
 //! The columns of catalog tables that show an object's owner and privileges.
 
+use crdb_sql_catalog::acl::{Acl, AclEntry, ObjectKind};
+use crdb_sql_catalog::role::{RoleId, Roles, role_oid};
 use crdb_value::{Datum, SqlType as S};
 
 use super::virtual_table::{oid, text};
-use crate::catalog::acl::{Acl, AclEntry, ObjectKind};
-use crate::catalog::role::{RoleId, Roles, role_oid};
 
 /// Formats an entry as PostgreSQL's `aclitem`.
 pub(super) fn acl_item(roles: &Roles, entry: &AclEntry) -> Datum {

@@ -5,14 +5,14 @@
 
 use crdb_keys::NodeId;
 use crdb_proto::peer::{SqlSession, SqlStatement, SqlTransaction};
+use crdb_sql_plan::physical::Column;
+use crdb_sql_runtime::activity::format_id;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::{Activity, SystemPrivilege};
 use crdb_value::{Datum, Row, SqlType as S};
 use futures::future::join_all;
 
 use super::virtual_table::text;
-use crate::activity::format_id;
-use crate::context::SessionInfo;
-use crate::plan::Column;
 
 type Columns = &'static [(&'static str, S)];
 

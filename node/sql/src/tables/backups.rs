@@ -7,17 +7,18 @@ use crdb_backup::{
 };
 use crdb_keys::layout;
 use crdb_keys::pretty::Pretty;
+use crdb_sql_backup::{
+    Arguments, Backups, OnFailure, Schedule, backup_error, check_connection_name, nameable_bounds,
+    undefined_connection,
+};
+use crdb_sql_catalog::{DescState, Descriptor};
+use crdb_sql_plan::analyze::Params;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::{BackupOptions, ShowBackup, SystemPrivilege};
 use crdb_value::{Datum, Interval, Result, Row, SqlType as S};
 
 use super::jobs;
 use super::virtual_table::{int, text};
-use crate::backup::{
-    Arguments, Backups, OnFailure, Schedule, backup_error, check_connection_name, nameable_bounds,
-    undefined_connection,
-};
-use crate::catalog::{DescState, Descriptor};
-use crate::context::{Params, SessionInfo};
 
 const OBJECT_COLUMNS: [(&str, S); 13] = [
     ("database_name", S::Text),

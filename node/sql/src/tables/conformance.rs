@@ -1,6 +1,7 @@
 //! The tables about conformance and residency. Each read is a fresh check of the whole cluster.
 
 use crdb_proto::admin::{ResidencyVerdict, ZoneConformance};
+use crdb_sql_schema::SchemaChanger;
 use crdb_value::system_names::{CRDB_INTERNAL, SYSTEM};
 use crdb_value::{Datum, Result, Row, SqlType as S};
 use crdb_zoneconfig::residency::METHOD;
@@ -8,7 +9,6 @@ use crdb_zoneconfig::split_zone_id;
 use futures::FutureExt as _;
 
 use super::virtual_table::{Rows, VirtualTable, int, text};
-use crate::schema::SchemaChanger;
 
 pub(super) const OF_SYSTEM: &[VirtualTable] = &[
     VirtualTable {

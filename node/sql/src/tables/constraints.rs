@@ -2,13 +2,13 @@
 //! CONSTRAINTS.
 
 use crdb_settings::Dialect;
+use crdb_sql_catalog::definition::Style;
+use crdb_sql_catalog::elements::KeyAction;
+use crdb_sql_catalog::shown::ShownConstraint;
+use crdb_sql_catalog::{CatalogData, SearchPath, TableDesc};
 use crdb_value::{Datum, Row, SqlType as S};
 
 use super::virtual_table::{Listing, int, oid, text, yes_or_no};
-use crate::catalog::definition::Style;
-use crate::catalog::elements::KeyAction;
-use crate::catalog::shown::ShownConstraint;
-use crate::catalog::{CatalogData, SearchPath, TableDesc};
 
 impl Listing<'_> {
     /// Lists the constraints of the selected tables.

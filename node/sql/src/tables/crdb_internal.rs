@@ -1,5 +1,7 @@
 //! The `crdb_internal` tables, which show the state of ranges, nodes and sessions.
 
+use crdb_sql_expr::func::{CRDB_VERSION, version_text};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::Activity;
 use crdb_value::system_names::CRDB_INTERNAL;
 use crdb_value::{Datum, Result, Row, SqlType as S};
@@ -9,8 +11,6 @@ use super::activity::{QUERIES, SESSIONS, TRANSACTIONS, table_rows};
 use super::roles::audit_settings;
 use super::virtual_table::{Rows, VirtualTable};
 use super::{backups, jobs, nodes, protections, settings, statement_stats, zones};
-use crate::context::SessionInfo;
-use crate::func::{CRDB_VERSION, version_text};
 use crate::tables::locks;
 use crate::tables::ranges::{INTERNAL, internal_rows};
 

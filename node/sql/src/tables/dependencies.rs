@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use crdb_sql_catalog::shown::ShownConstraint;
+use crdb_sql_catalog::{TableDesc, ViewDesc, class, default_oid, index_oid};
 use crdb_value::{Row, SqlType as S};
 
 use super::enums::listed_enums;
 use super::pg_catalog::listed;
 use super::virtual_table::{Key, Listing, VirtualTable, int, oid, text};
-use crate::catalog::shown::ShownConstraint;
-use crate::catalog::{TableDesc, ViewDesc, class, default_oid, index_oid};
 
 pub(super) const TABLES: &[VirtualTable] = &[listed(
     2608,

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use crdb_sql_catalog::description::Description;
+use crdb_sql_catalog::role::{PUBLIC_ROLE, role_oid};
+use crdb_sql_catalog::{CatalogData, DatabaseDesc, class};
+use crdb_sql_expr::DUMPED_DIALECT;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::{Datum, Row, SqlType as S};
 
 use super::pg_catalog::{listed, table};
 use super::virtual_table::{Key, Listing, VirtualTable, int, oid, text};
-use crate::catalog::description::Description;
-use crate::catalog::role::{PUBLIC_ROLE, role_oid};
-use crate::catalog::{CatalogData, DatabaseDesc, class};
-use crate::context::SessionInfo;
-use crate::expr::DUMPED_DIALECT;
 
 pub(super) const TABLES: &[VirtualTable] = &[
     listed(

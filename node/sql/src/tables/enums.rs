@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use crdb_sql_catalog::EnumDesc;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
 use super::virtual_table::{VirtualTable, oid, table, text};
-use crate::catalog::EnumDesc;
-use crate::context::SessionInfo;
 
 pub(super) const TABLES: &[VirtualTable] = &[table(
     3501,

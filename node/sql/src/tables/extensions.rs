@@ -1,5 +1,8 @@
 //! The catalog tables about extensions and languages.
 
+use crdb_sql_catalog::extension::{AVAILABLE, PLPGSQL};
+use crdb_sql_catalog::{DatabaseDesc, class};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::system_names::ROOT_OID;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
@@ -7,9 +10,6 @@ use super::acl::owner_oid;
 use super::pg_catalog::table;
 use super::types::INTERNAL_LANGUAGE;
 use super::virtual_table::{VirtualTable, oid, text};
-use crate::catalog::extension::{AVAILABLE, PLPGSQL};
-use crate::catalog::{DatabaseDesc, class};
-use crate::context::SessionInfo;
 
 pub(super) const TABLES: &[VirtualTable] = &[
     table(

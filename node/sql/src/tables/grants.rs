@@ -3,6 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_settings::Dialect;
+use crdb_sql_catalog::acl::{AclEntry, DefaultGrant, Held, ObjectKind, SELECT, USAGE, mask_of};
+use crdb_sql_catalog::column_acl::OF_COLUMN;
+use crdb_sql_catalog::role::{
+    PUBLIC_ROLE, RoleId, Roles, role_oid, system_mask, system_privileges,
+};
+use crdb_sql_catalog::{CatalogData, Need, Object, ObjectInfo};
+use crdb_sql_plan::analyze::{grant_objects, undefined_database};
+use crdb_sql_plan::physical::Column;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::{GrantTarget, Ident, ShowGrants, ShownGrants};
 use crdb_value::system_names::INFORMATION_SCHEMA;
 use crdb_value::{Datum, Result, Row, SqlType as S};
@@ -10,13 +19,6 @@ use crdb_value::{Datum, Result, Row, SqlType as S};
 use super::acl::acl_item;
 use super::pg_catalog::table;
 use super::virtual_table::{Key, Listing, Rows, VirtualTable, oid, text, yes_or_no};
-use crate::analyze::{grant_objects, undefined_database};
-use crate::catalog::acl::{AclEntry, DefaultGrant, Held, ObjectKind, SELECT, USAGE, mask_of};
-use crate::catalog::column_acl::OF_COLUMN;
-use crate::catalog::role::{PUBLIC_ROLE, RoleId, Roles, role_oid, system_mask, system_privileges};
-use crate::catalog::{CatalogData, Need, Object, ObjectInfo};
-use crate::context::SessionInfo;
-use crate::plan::Column;
 
 const TABLE_PRIVILEGES: &[(&str, S)] = &[
     ("grantor", S::Name),

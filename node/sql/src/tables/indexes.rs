@@ -1,16 +1,15 @@
 //! The rows of `pg_index`, `pg_indexes`, `pg_opclass` and SHOW INDEXES.
 
 use crdb_settings::Dialect;
+use crdb_sql_catalog::definition::Style;
+use crdb_sql_catalog::elements::{IndexKeyPart, SecondaryIndex};
+use crdb_sql_catalog::{TableDesc, collation, index_oid, operator_class};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast;
 use crdb_value::system_names::{PG_CATALOG_OID, ROOT_OID};
 use crdb_value::{Datum, Result, Row, SqlType as S, TypeSpec};
 
 use super::virtual_table::{Listing, int, oid, text};
-use crate::catalog::collation;
-use crate::catalog::definition::Style;
-use crate::catalog::elements::{IndexKeyPart, SecondaryIndex};
-use crate::catalog::{TableDesc, index_oid, operator_class};
-use crate::context::SessionInfo;
 
 /// The bits of `indoption` for DESC NULLS FIRST.
 const DESCENDING: i64 = 3;

@@ -1,12 +1,12 @@
 //! The `information_schema` tables.
 
+use crdb_sql_catalog::definition::Style;
+use crdb_sql_catalog::{ColumnDesc, SequenceDesc};
 use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
 use crdb_value::{Datum, Row, SqlType as S};
 
 use super::virtual_table::{Key, Keys, Listing, Rows, VirtualTable, int, text, yes_or_no};
 use super::{constraints, schemas};
-use crate::catalog::definition::Style;
-use crate::catalog::{ColumnDesc, SequenceDesc};
 
 const BY_TABLE: Keys = &[("table_name", Key::Name)];
 const BY_CONSTRAINT: Keys = &[("table_name", Key::Name), ("constraint_name", Key::ConstraintName)];
@@ -186,7 +186,7 @@ fn column(
         radix,
         digits_of_seconds,
         Datum::Null,
-        c.collation.and_then(crate::catalog::collation::name).map_or(Datum::Null, text),
+        c.collation.and_then(crdb_sql_catalog::collation::name).map_or(Datum::Null, text),
         Datum::Null,
         listing.database(),
         listing.catalog.enum_of(ty).map_or(text(PG_CATALOG), |it| listing.schema(it.schema)),

@@ -1,12 +1,12 @@
 //! SHOW JOBS and `crdb_internal.jobs`.
 
+use crdb_sql_catalog::{Identity, NO_ROLE, Rights};
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_runtime::jobs::JobInfo;
 use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
 use super::virtual_table::{int, text};
-use crate::catalog::{Identity, NO_ROLE, Rights};
-use crate::context::SessionInfo;
-use crate::jobs::JobInfo;
 use crate::node::SqlNode;
 
 pub(super) const COLUMNS: [(&str, S); 13] = [

@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_settings::Dialect;
+use crdb_sql_catalog::{CatalogData, DescState, TableDesc, table_of_default};
+use crdb_sql_runtime::context::{KeyValues, SessionInfo};
 use crdb_value::Datum;
 use crdb_value::system_names::INFORMATION_SCHEMA;
 
 use super::virtual_table::{Key, Listing, VirtualTable, is_listed_schema};
-use crate::catalog::{CatalogData, DescState, TableDesc, table_of_default};
-use crate::context::{KeyValues, SessionInfo};
 
 /// The most names that are searched among indexes. Each search visits all tables.
 const SEARCHED_NAMES: usize = 64;

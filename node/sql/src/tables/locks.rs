@@ -7,17 +7,17 @@ use crdb_keys::{Span, Timestamp, layout};
 use crdb_proto::kv;
 use crdb_proto::kv::{Isolation, LockInfo, LockStrength, request, response};
 use crdb_proto::peer::InspectQuery;
+use crdb_sql_catalog::CatalogData;
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_runtime::kv::{Batch, sql};
+use crdb_sql_runtime::node::NodeRuntime;
+use crdb_sql_runtime::ranges::{RangeInfo, load, pretty};
 use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::{Datum, Interval, Result, Row, SqlError, SqlType as S};
 use futures::future::join_all;
 
 use super::range_columns::{TableSpans, micros};
 use super::virtual_table::{int, text};
-use crate::catalog::CatalogData;
-use crate::context::SessionInfo;
-use crate::kv::{Batch, sql};
-use crate::ranges::{RangeInfo, load, pretty};
-use crate::runtime::NodeRuntime;
 
 /// The columns of `cluster_locks`.
 pub(crate) const COLUMNS: [(&str, S); 16] = [

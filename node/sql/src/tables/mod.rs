@@ -46,15 +46,16 @@ mod views;
 mod virtual_table;
 pub(crate) mod zones;
 
+use crdb_sql_catalog::VirtualDesc;
+use crdb_sql_plan::analyze::{Params, SystemSchema};
+use crdb_sql_plan::physical::Column;
+use crdb_sql_runtime::context::{FetchedRows, KeyValues, SessionInfo, SystemTables};
 use crdb_sqlfront::ast::Show;
 use crdb_value::Result;
 use futures::FutureExt as _;
 pub(crate) use names::CatalogNames;
 
-use crate::catalog::VirtualDesc;
-use crate::context::{FetchedRows, KeyValues, Params, SessionInfo, SystemSchema, SystemTables};
 use crate::node::SqlNode;
-use crate::plan::Column;
 
 impl SystemSchema for SqlNode {
     fn find(&self, database: &str, schema: Option<&str>, name: &str) -> Option<VirtualDesc> {

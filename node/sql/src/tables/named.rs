@@ -1,11 +1,11 @@
 //! `pg_cursors` and `pg_prepared_statements`, which list the objects of the reading session.
 
+use crdb_sql_plan::named::NamedStatement;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
 use super::pg_catalog::table;
 use super::virtual_table::{VirtualTable, int, oid, text};
-use crate::context::SessionInfo;
-use crate::named::NamedStatement;
 
 pub(super) const TABLES: &[VirtualTable] = &[
     table(

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use crdb_settings::Dialect;
+use crdb_sql_catalog::{CatalogData, SchemaRef, SearchPath, split_relation_name};
+use crdb_sql_expr::Env;
+use crdb_sql_expr::func::procs;
 use crdb_value::names::quote_ident;
 use crdb_value::system_names::schema_oid;
 use crdb_value::{RelationNames, SqlType};
 
 use super::registry;
-use crate::catalog::{CatalogData, SchemaRef, SearchPath, split_relation_name};
-use crate::expr::Env;
-use crate::func::procs;
 
 /// Resolves the names of relations for one catalog version and search path.
 #[derive(Debug)]

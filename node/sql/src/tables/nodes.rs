@@ -3,10 +3,10 @@
 
 use crdb_proto::admin::{Liveness, Membership, NodeStatus};
 use crdb_proto::kv::NodeDescriptor;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::{Datum, Json, Result, Row, SqlType as S};
 
 use super::virtual_table::text;
-use crate::context::SessionInfo;
 
 pub(super) const GOSSIP_NODES: [(&str, S); 16] = [
     ("node_id", S::Int8),

@@ -1,14 +1,14 @@
 //! `pg_cast` and `pg_operator`, for the built-in scalar types. Their OIDs are not PostgreSQL's, and
 //! they name no functions.
 
+use crdb_sql_expr::func::op;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::cast::{CastContext, cast_context};
 use crdb_value::system_names::{PG_CATALOG_OID, ROOT_OID};
 use crdb_value::{Result, Row, SqlType as S};
 
 use super::pg_catalog::table;
 use super::virtual_table::{VirtualTable, oid, text};
-use crate::context::SessionInfo;
-use crate::func::op;
 
 /// The OID of the first row of each table. pg_dump would dump a cast with one from 16384 on.
 const FIRST_OID: u32 = 10_000;

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use crdb_sql_catalog::partition::Partition;
+use crdb_sql_catalog::{CatalogData, TableDesc, ZoneObject};
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_schema::SchemaChanger;
 use crdb_sqlfront::ast::RangesTarget;
 use crdb_value::names::quote_ident;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
-use crate::catalog::partition::Partition;
-use crate::catalog::{CatalogData, TableDesc, ZoneObject};
-use crate::context::SessionInfo;
-use crate::schema::SchemaChanger;
 use crate::tables::ranges::objects;
 
 /// The columns of SHOW PARTITIONS.

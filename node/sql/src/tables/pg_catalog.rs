@@ -1,5 +1,6 @@
 //! The `pg_catalog` tables about databases, tables, indexes and settings.
 
+use crdb_sql_catalog::collation::COLLATIONS;
 use crdb_value::system_names::{PG_CATALOG, PG_CATALOG_OID, ROOT_OID};
 use crdb_value::{Datum, Row, SqlType as S};
 
@@ -7,7 +8,6 @@ use super::acl::{acl_column, owner_oid};
 use super::virtual_table::{Key, Keys, Listing, Rows, VirtualTable, int, text};
 pub(super) use super::virtual_table::{char1, oid, table};
 use super::{constraints, indexes, relations, schemas};
-use crate::catalog::collation::COLLATIONS;
 
 pub(super) const DEFAULT_TABLESPACE: u32 = 1663;
 /// The locale that describes every database: Unicode strings that compare by bytes.

@@ -1,14 +1,14 @@
 //! The catalog tables about policies, and their statements in SHOW CREATE TABLE.
 
 use crdb_settings::Dialect;
+use crdb_sql_catalog::policy::Policy;
+use crdb_sql_catalog::role::role_oid;
+use crdb_sql_catalog::{CatalogData, TableDesc, ViewDesc};
 use crdb_value::names::quote_ident;
 use crdb_value::{Datum, Row, SqlType as S};
 
 use super::pg_catalog::listed;
 use super::virtual_table::{Key, Listing, VirtualTable, oid, text};
-use crate::catalog::policy::Policy;
-use crate::catalog::role::role_oid;
-use crate::catalog::{CatalogData, TableDesc, ViewDesc};
 
 pub(super) const TABLES: &[VirtualTable] = &[
     listed(

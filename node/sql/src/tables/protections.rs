@@ -1,13 +1,13 @@
 //! `crdb_internal.protected_timestamps`.
 
 use crdb_keys::pretty::Pretty;
+use crdb_sql_backup::{Backups, OwnerKind, Protection};
+use crdb_sql_catalog::Need;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
 use super::virtual_table::text;
-use crate::backup::{Backups, OwnerKind, Protection};
-use crate::catalog::Need;
-use crate::context::SessionInfo;
 
 pub(super) const COLUMNS: [(&str, S); 5] = [
     ("owner_type", S::Text),

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use crdb_keys::{Span, Timestamp, layout};
 use crdb_proto::kv::ReplicaType;
+use crdb_sql_catalog::{CatalogData, Rights, TableDesc};
+use crdb_sql_runtime::ranges::keys::{Bounds, KeyFormat};
+use crdb_sql_runtime::ranges::{RangeInfo, keys};
 use crdb_value::{Datum, Decimal, Json, SqlType as S};
 
 use super::virtual_table::text;
-use crate::catalog::{CatalogData, Rights, TableDesc};
-use crate::ranges::keys::{Bounds, KeyFormat};
-use crate::ranges::{RangeInfo, keys};
 
 /// A column of SHOW RANGES, SHOW RANGE FOR ROW or `crdb_internal.ranges`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,19 +1,19 @@
 //! SHOW RANGES, SHOW RANGE ... FOR ROW and `crdb_internal.ranges`.
 
 use crdb_keys::{Key, Span, encoding, layout};
+use crdb_sql_catalog::encoding::encode_key_datum;
+use crdb_sql_catalog::{Access, CatalogData, Need, TableDesc};
+use crdb_sql_plan::analyze::{Params, constant, user_table};
+use crdb_sql_plan::physical::Column;
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_runtime::ranges::keys::KeyFormat;
+use crdb_sql_runtime::ranges::{RangeInfo, load, localities};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{RangesTarget, TableOrIndex};
 use crdb_value::{Datum, Json, Result, Row, SqlError, SqlState, SqlType as S, SqlType, TypeSpec};
 use crdb_zoneconfig::{FieldValue, NamedZone, ZonePath};
 
 use super::range_columns::{Col, RangeRow, TableSpans};
-use crate::analyze::{constant, user_table};
-use crate::catalog::{Access, CatalogData, Need, TableDesc};
-use crate::context::{Params, SessionInfo};
-use crate::encoding::encode_key_datum;
-use crate::plan::Column;
-use crate::ranges::keys::KeyFormat;
-use crate::ranges::{RangeInfo, load, localities};
 
 /// The target and options of a SHOW RANGES statement.
 struct Request<'a> {
@@ -143,7 +143,7 @@ pub(crate) fn table_of(
     of: &TableOrIndex,
     access: Access,
 ) -> Result<TableSpans> {
-    let table = user_table(info, catalog, &of.table)?.check(&info.env.rights, access)?;
+    let table = user_table(info.analysis(), catalog, &of.table)?.check(&info.env.rights, access)?;
     if let Some(index) = &of.index {
         table.check_index(&index.value).map_err(|error| error.with_position(index.pos.0))?;
     }
@@ -395,7 +395,7 @@ pub(crate) fn key_of(
     for (value, part) in values.iter().zip(key) {
         let column = object.table.columns.get(part.column);
         let spec = column.map_or(TypeSpec::plain(S::Text), |column| column.spec);
-        row.push(constant(info, catalog, value, spec, params)?);
+        row.push(constant(info.analysis(), catalog, value, spec, params)?);
     }
     Ok(split_key(&object.table, &row))
 }

@@ -1,5 +1,7 @@
 //! The list of all virtual tables: finding one by name and computing its rows.
 
+use crdb_sql_catalog::{VirtualDesc, undefined_table};
+use crdb_sql_runtime::context::{FetchedRows, KeyValues, SessionInfo};
 use crdb_value::SqlError;
 use crdb_value::system_names::{PG_CATALOG, PUBLIC, SYSTEM};
 
@@ -8,8 +10,6 @@ use super::{
     absent, conformance, crdb_internal, dependencies, descriptions, enums, extensions, grants,
     information_schema, operators, pg_catalog, roles, sequences, server, system, types, views,
 };
-use crate::catalog::{VirtualDesc, undefined_table};
-use crate::context::{FetchedRows, KeyValues, SessionInfo};
 use crate::node::SqlNode;
 
 /// Lists the virtual tables that every database has.

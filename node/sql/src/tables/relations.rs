@@ -1,5 +1,11 @@
 //! The rows of `pg_class`, `pg_attribute`, `pg_attrdef` and `pg_tables`.
 
+use crdb_sql_catalog::columns::dropped_name;
+use crdb_sql_catalog::definition::Style;
+use crdb_sql_catalog::{
+    Acl, ColumnDesc, IdentityKind, TableDesc, ViewDesc, collation, default_oid,
+};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::system_names::{INFORMATION_SCHEMA_OID, ROOT_OID, schema_oid};
 use crdb_value::{Datum, Row, SqlType as S, TypeSpec};
 
@@ -7,10 +13,6 @@ use super::acl::{acl_column, owner_oid};
 use super::indexes::{access_method, key_name, key_type};
 use super::types::alignment;
 use super::virtual_table::{Listing, int, oid, text};
-use crate::catalog::columns::dropped_name;
-use crate::catalog::definition::Style;
-use crate::catalog::{Acl, ColumnDesc, IdentityKind, TableDesc, ViewDesc, collation, default_oid};
-use crate::context::SessionInfo;
 
 /// The columns of a sequence that is read as a table.
 const SEQUENCE_COLUMNS: [(&str, S); 3] =

@@ -1,16 +1,16 @@
 //! SHOW USERS, and the catalog tables about roles and their members.
 
+use crdb_sql_catalog::role::{
+    Audited, DATABASE_OWNER, DATABASE_OWNER_OID, PUBLIC_ROLE, RoleDesc, Roles, is_predefined,
+    lists_database_owner, role_oid,
+};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::system_names::{INFORMATION_SCHEMA, ROOT_OID};
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
 use super::descriptions::settings;
 use super::pg_catalog::table;
 use super::virtual_table::{Rows, VirtualTable, int, oid, text, yes_or_no};
-use crate::catalog::role::{
-    Audited, DATABASE_OWNER, DATABASE_OWNER_OID, PUBLIC_ROLE, RoleDesc, Roles, is_predefined,
-    lists_database_owner, role_oid,
-};
-use crate::context::SessionInfo;
 
 /// The stand-in for a password, whether or not there is one.
 const HIDDEN_PASSWORD: &str = "********";

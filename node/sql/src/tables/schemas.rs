@@ -1,5 +1,8 @@
 //! The rows of `pg_namespace`, `information_schema.schemata` and SHOW SCHEMAS.
 
+use crdb_sql_catalog::role::{DATABASE_OWNER, DATABASE_OWNER_OID, ROOT_ROLE, lists_database_owner};
+use crdb_sql_catalog::{BUILT_IN_SCHEMAS, CatalogData, Need, Object, SchemaDesc};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::system_names::{
     CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, ROOT_OID, schema_oid,
 };
@@ -7,9 +10,6 @@ use crdb_value::{Datum, Result, Row};
 
 use super::acl::{owner_oid, schema_acl_column};
 use super::virtual_table::{is_listed_schema, oid, text};
-use crate::catalog::role::{DATABASE_OWNER, DATABASE_OWNER_OID, ROOT_ROLE, lists_database_owner};
-use crate::catalog::{BUILT_IN_SCHEMAS, CatalogData, Need, Object, SchemaDesc};
-use crate::context::SessionInfo;
 
 /// Whether a schema is listed as `pg_database_owner`'s: it is the initial one, and changes hands
 /// with its database. A dump would otherwise give `public` a fixed owner.

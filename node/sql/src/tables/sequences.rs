@@ -1,13 +1,13 @@
 //! The catalog tables about sequences.
 
+use crdb_sql_catalog::Need;
+use crdb_sql_catalog::acl::{SELECT, USAGE};
 use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
 use crdb_value::{Datum, Result, Row, SqlType as S};
 use futures::FutureExt as _;
 use futures::future::try_join_all;
 
 use super::virtual_table::{Key, Listing, Rows, VirtualTable, int, oid, text, yes_or_no};
-use crate::catalog::Need;
-use crate::catalog::acl::{SELECT, USAGE};
 
 /// The number of counters that are read concurrently.
 const CONCURRENT_READS: usize = 32;

@@ -4,6 +4,8 @@
 use std::collections::HashMap;
 
 use crdb_proto::peer::SqlSession;
+use crdb_sql_catalog::role::role_oid;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::Activity;
 use crdb_value::system_names::{PG_CATALOG, ROOT_OID};
 use crdb_value::{Datum, Result, Row, SqlType as S};
@@ -14,8 +16,6 @@ use super::activity::{SESSIONS, described_sessions, table_rows};
 use super::locks;
 use super::pg_catalog::{DEFAULT_TABLESPACE, oid, table};
 use super::virtual_table::{Rows, VirtualTable, text};
-use crate::catalog::role::role_oid;
-use crate::context::SessionInfo;
 
 pub(super) const TABLES: &[VirtualTable] = &[
     table(

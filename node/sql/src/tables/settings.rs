@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use crdb_settings::{Definition, Kind, all, find, parse_duration};
+use crdb_sql_plan::physical::Column;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::{Datum, Interval, Result, Row, SqlError, SqlState, SqlType as S};
-
-use crate::context::SessionInfo;
-use crate::plan::Column;
 
 /// The columns of SHOW CLUSTER SETTINGS and `crdb_internal.cluster_settings`.
 pub(crate) const COLUMNS: [(&str, S); 7] = [

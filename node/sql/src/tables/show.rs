@@ -1,5 +1,9 @@
 //! The columns and rows of SHOW statements.
 
+use crdb_sql_catalog::{Access, CatalogData, Object, SchemaRef, TableDesc};
+use crdb_sql_plan::analyze::{Params, display_name, show_needs, user_relation, user_table};
+use crdb_sql_plan::physical::Column;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast;
 use crdb_value::names::quote_ident;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
@@ -12,11 +16,7 @@ use super::{
     activity, backups, constraints, grants, indexes, jobs, partitions, registry, roles, schemas,
     settings, zones,
 };
-use crate::analyze::{display_name, show_needs, user_relation, user_table};
-use crate::catalog::{Access, CatalogData, Object, SchemaRef, TableDesc};
-use crate::context::{Params, SessionInfo};
 use crate::node::SqlNode;
-use crate::plan::Column;
 use crate::tables::ranges::{ranges_columns, ranges_rows, row_columns};
 
 const SEQUENCE_COLUMNS: [(&str, S); 2] = [("sequence_schema", S::Text), ("sequence_name", S::Text)];
@@ -145,7 +145,7 @@ pub(crate) async fn show_rows(
     let catalog = catalog.ok_or_else(|| SqlError::internal("SHOW without a catalog"))?;
     // A session whose role is gone can still see its variables.
     if !matches!(show, ast::Show::Variable { .. } | ast::Show::All) {
-        info.env.rights.check(&show_needs(info, &catalog, show))?;
+        info.env.rights.check(&show_needs(info.analysis(), &catalog, show))?;
     }
     match show {
         ast::Show::Ranges { of, options, .. } => ranges_rows(info, &catalog, of, options).await,
@@ -166,7 +166,9 @@ pub(crate) async fn show_rows(
         ast::Show::Jobs(id) => jobs::rows(info, *id).await,
         ast::Show::Regions => partitions::region_rows(&node.schema).await,
         ast::Show::Locality => {
-            let own = crate::ranges::localities(&info.node).await?.remove(&info.node.node_id.get());
+            let own = crdb_sql_runtime::ranges::localities(&info.node)
+                .await?
+                .remove(&info.node.node_id.get());
             Ok(vec![vec![text(own.unwrap_or_default())]])
         }
         show => catalog_rows(info, &catalog, show),
@@ -175,6 +177,7 @@ pub(crate) async fn show_rows(
 
 /// Returns the rows of a SHOW that needs only the catalog and the session.
 fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) -> Result<Vec<Row>> {
+    let (cx, rights) = (info.analysis(), &info.env.rights);
     Ok(match show {
         ast::Show::Databases => snapshot
             .databases()
@@ -200,29 +203,28 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
         ast::Show::Columns { table } => table_columns(
             info,
             snapshot,
-            user_relation(info, snapshot, table)?.check(&info.env.rights, Access::Visible)?,
+            user_relation(cx, snapshot, table)?.check(rights, Access::Visible)?,
         ),
-        ast::Show::Indexes { table } => indexes::show_rows(
-            user_table(info, snapshot, table)?.check(&info.env.rights, Access::Visible)?,
-        ),
+        ast::Show::Indexes { table } => {
+            indexes::show_rows(user_table(cx, snapshot, table)?.check(rights, Access::Visible)?)
+        }
         ast::Show::Constraints { table } => constraints::show_rows(
             (snapshot, &info.env.path),
-            user_table(info, snapshot, table)?.check(&info.env.rights, Access::Visible)?,
+            user_table(cx, snapshot, table)?.check(rights, Access::Visible)?,
         ),
         ast::Show::Statistics(table) => {
-            statistics(user_table(info, snapshot, table)?.check(&info.env.rights, Access::AllRows)?)
+            statistics(user_table(cx, snapshot, table)?.check(rights, Access::AllRows)?)
         }
         ast::Show::Sequences => {
             let sequences = snapshot.sequences(database_id(snapshot, &info.env.database)?);
-            let sequences = sequences.filter(|it| info.env.rights.sees(it.id));
+            let sequences = sequences.filter(|it| rights.sees(it.id));
             let sequences = sequences.filter(|it| !info.env.path.is_foreign(snapshot, it.schema()));
             sequences
                 .map(|it| vec![text(snapshot.schema_name(it.schema())), text(it.name.as_str())])
                 .collect()
         }
         ast::Show::CreateTable { table } => {
-            let desc =
-                user_relation(info, snapshot, table)?.check(&info.env.rights, Access::Visible)?;
+            let desc = user_relation(cx, snapshot, table)?.check(rights, Access::Visible)?;
             let statement = create_view(snapshot, desc)?.unwrap_or_else(|| {
                 create_table(snapshot, &info.env.path, desc)
                     + &partitions::create_suffix(snapshot, desc)

@@ -1,12 +1,11 @@
 //! The statement of SHOW CREATE TABLE, up to its partitions.
 
+use crdb_sql_catalog::definition::Style;
+use crdb_sql_catalog::elements::SecondaryIndex;
+use crdb_sql_catalog::shown::ShownConstraint;
+use crdb_sql_catalog::{CatalogData, ColumnDesc, OnCommit, SearchPath, SequenceDesc, TableDesc};
 use crdb_value::Result;
 use crdb_value::names::quote_ident;
-
-use crate::catalog::definition::Style;
-use crate::catalog::elements::SecondaryIndex;
-use crate::catalog::shown::ShownConstraint;
-use crate::catalog::{CatalogData, ColumnDesc, OnCommit, SearchPath, SequenceDesc, TableDesc};
 
 /// Returns the statement that would create a view, or `None` for a table.
 pub(super) fn create_view(catalog: &CatalogData, view: &TableDesc) -> Result<Option<String>> {
@@ -58,7 +57,7 @@ fn column(
     let value = generated.unwrap_or(value);
     let schema = catalog.enum_of(column.spec.ty).map(|it| catalog.schema_name(it.schema));
     let ty = schema.map(|it| quote_ident(it) + ".").unwrap_or_default() + &column.spec.crdb_name();
-    let collation = column.collation.and_then(crate::catalog::collation::name);
+    let collation = column.collation.and_then(crdb_sql_catalog::collation::name);
     let collation = collation.map(|it| format!(" COLLATE {}", quote_ident(it))).unwrap_or_default();
     format!("{} {ty}{collation}{hidden} {null}{value}", quote_ident(&column.name))
 }

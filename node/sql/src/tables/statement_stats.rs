@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use crdb_keys::NodeId;
 use crdb_proto::latency::Histogram;
 use crdb_proto::peer::{InspectQuery, StatementStats};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::{Datum, Row, SqlType as S};
 use futures::future::join_all;
 
 use super::range_columns::ints;
 use super::virtual_table::{int, text};
-use crate::context::SessionInfo;
 
 pub(super) const COLUMNS: [(&str, S); 15] = [
     ("fingerprint", S::Text),

@@ -3,14 +3,14 @@
 
 use crdb_keys::layout;
 use crdb_proto::kv::Event;
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_runtime::kv::{Batch, sql};
 use crdb_value::system_names::SYSTEM;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 use futures::FutureExt as _;
 use prost::Message as _;
 
 use super::virtual_table::{Rows, VirtualTable, int, text};
-use crate::context::SessionInfo;
-use crate::kv::{Batch, sql};
 use crate::tables::range_columns::micros;
 
 const COLUMNS: &[(&str, S)] = &[

@@ -1,14 +1,14 @@
 //! `pg_type` and `pg_proc`: the types, and the functions that read and write them.
 
+use crdb_sql_expr::func::procs;
+use crdb_sql_expr::func::procs::IoFunction;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::system_names::{PG_CATALOG_OID, ROOT_OID};
 use crdb_value::{Category, Datum, Result, Row, SqlType as S};
 
 use super::acl::owner_oid;
 use super::enums::listed_enums;
 use super::virtual_table::{VirtualTable, char1, int, oid, table, text};
-use crate::context::SessionInfo;
-use crate::func::procs;
-use crate::func::procs::IoFunction;
 
 /// Object id of the language in which PostgreSQL's own functions are written.
 pub(super) const INTERNAL_LANGUAGE: u32 = 12;

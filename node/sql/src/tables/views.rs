@@ -1,12 +1,12 @@
 //! The catalog tables that list views. `pg_class` and `pg_attribute` have them too.
 
+use crdb_sql_catalog::TableDesc;
 use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
 use crdb_value::{Datum, Result, Row, SqlType as S};
 use futures::future::{BoxFuture, ready};
 
 use super::pg_catalog::listed;
 use super::virtual_table::{Key, Listing, Rows, VirtualTable, oid, text, yes_or_no};
-use crate::catalog::TableDesc;
 
 pub(super) const TABLES: &[VirtualTable] = &[
     VirtualTable {

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use crdb_settings::Dialect;
+use crdb_sql_catalog::{CatalogData, SequenceDesc, TableDesc};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::system_names::{CRDB_INTERNAL, PG_CATALOG};
 use crdb_value::{Datum, Result, Row, SqlType};
 use futures::future::BoxFuture;
 
-use crate::catalog::{CatalogData, SequenceDesc, TableDesc};
-use crate::context::SessionInfo;
 use crate::node::SqlNode;
 
 /// A table whose rows are computed.

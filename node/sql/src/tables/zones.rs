@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
+use crdb_sql_catalog::{
+    Access, CatalogData, Need, ResolvedTable, TableDesc, ZoneObject, zone_error,
+};
+use crdb_sql_plan::analyze::{index_name, user_table};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::ZoneTarget;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 use crdb_zoneconfig::{NamedZone, split_zone_id};
 
 use super::virtual_table::text;
-use crate::analyze::{index_name, user_table};
-use crate::catalog::{Access, CatalogData, Need, ResolvedTable, TableDesc, ZoneObject, zone_error};
-use crate::context::SessionInfo;
 use crate::tables::ranges::table_of;
 
 /// The columns of SHOW ZONE CONFIGURATION.
@@ -76,7 +78,7 @@ fn visible_table(
     catalog: &CatalogData,
     name: &ast::ObjectName,
 ) -> Result<Arc<TableDesc>> {
-    user_table(info, catalog, name)?.check(&info.env.rights, SEE_ZONES).cloned()
+    user_table(info.analysis(), catalog, name)?.check(&info.env.rights, SEE_ZONES).cloned()
 }
 
 /// Resolves the table of `t@i`, of `t`, or of a bare index name in the search path.
@@ -91,7 +93,7 @@ fn indexed_table(
     };
     if let ([name], None, SqlState::UNDEFINED_TABLE) =
         (of.table.parts.as_slice(), &of.index, error.code)
-        && let Ok(index) = index_name(info, catalog, &of.table)
+        && let Ok(index) = index_name(info.analysis(), catalog, &of.table)
     {
         let mut tables = catalog
             .tables_with_index(index.schema, &name.value)

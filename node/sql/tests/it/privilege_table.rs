@@ -30,15 +30,15 @@ fn first_word(text: &str) -> &str {
 
 fn all_kinds() -> BTreeSet<String> {
     let kinds = [
-        variants(include_str!("../../../sqlfront/src/ast/statement.rs"), "Statement", ""),
-        variants(include_str!("../../../sqlfront/src/ast/access.rs"), "AccessStatement", "Access "),
-        variants(include_str!("../../../sqlfront/src/ast/backup.rs"), "BackupStatement", "Backup "),
+        variants(include_str!("../../front/src/ast/statement.rs"), "Statement", ""),
+        variants(include_str!("../../front/src/ast/access.rs"), "AccessStatement", "Access "),
+        variants(include_str!("../../front/src/ast/backup.rs"), "BackupStatement", "Backup "),
         variants(
-            include_str!("../../../sqlfront/src/ast/backup_argument.rs"),
+            include_str!("../../front/src/ast/backup_argument.rs"),
             "ShowBackup",
             "Show Backup ",
         ),
-        variants(include_str!("../../../sqlfront/src/ast/show.rs"), "ShowStatement<E>", "Show "),
+        variants(include_str!("../../front/src/ast/show.rs"), "ShowStatement<E>", "Show "),
     ];
     let groups = ["Access", "Backup", "Show", "Show Backup"];
     kinds.into_iter().flatten().filter(|kind| !groups.contains(&kind.as_str())).collect()

@@ -36,7 +36,7 @@ struct Section {
 
 const AGGREGATES: Section = Section {
     title: "Aggregates",
-    sources: &[("func/agg.rs", "kind_of")],
+    sources: &[("expr/src/func/agg.rs", "kind_of")],
     rows: &[
         ("count", "* | any", "int8"),
         ("sum", "number | interval", "int8 for int2 and int4, numeric for int8, else the same"),
@@ -53,7 +53,7 @@ const AGGREGATES: Section = Section {
 
 const WINDOW_FUNCTIONS: Section = Section {
     title: "Window functions",
-    sources: &[("plan/window.rs", "named")],
+    sources: &[("plan/src/physical/window.rs", "named")],
     rows: &[
         ("row_number rank dense_rank", "", "int8"),
         ("percent_rank cume_dist", "", "float8"),
@@ -66,7 +66,7 @@ const WINDOW_FUNCTIONS: Section = Section {
 
 const SET_FUNCTIONS: Section = Section {
     title: "Set-returning functions",
-    sources: &[("analyze/srf.rs", "srf_kind"), ("analyze/srf.rs", "columns")],
+    sources: &[("plan/src/analyze/srf.rs", "srf_kind"), ("plan/src/analyze/srf.rs", "columns")],
     rows: &[
         ("generate_series", "int8, int8 [, int8]", "int8"),
         ("generate_series", "numeric, numeric [, numeric]", "numeric"),
@@ -89,7 +89,7 @@ const SET_FUNCTIONS: Section = Section {
 
 const CONDITIONALS: Section = Section {
     title: "Conditional and special forms",
-    sources: &[("analyze/call.rs", "call_function")],
+    sources: &[("plan/src/analyze/call.rs", "call_function")],
     rows: &[
         ("coalesce ifnull", "T, ...", "T"),
         ("nullif", "T, T", "T"),
@@ -103,7 +103,7 @@ const CONDITIONALS: Section = Section {
 
 const BLOCKING_FUNCTIONS: Section = Section {
     title: "Sequences, advisory locks, sizes, sleeping and backends",
-    sources: &[("analyze/call.rs", "blocking_function")],
+    sources: &[("plan/src/analyze/call.rs", "blocking_function")],
     rows: &[
         ("nextval currval", "regclass", "int8"),
         ("lastval", "", "int8"),
@@ -138,7 +138,7 @@ impl Section {
     fn names_in_sources(&self) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
         for (file, function) in self.sources {
-            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(file);
+            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
             let source = std::fs::read_to_string(path).unwrap();
             let (before, body) = source.split_once(&format!("fn {function}(")).expect(function);
             let line = before.rsplit('\n').next().unwrap();

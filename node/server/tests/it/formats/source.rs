@@ -18,8 +18,8 @@ const ENCODERS: &[&str] = &[
     "node/raftstore/src/",
     "node/rocks/src/",
     "node/server/src/peer/",
-    "node/sql/src/catalog/",
-    "node/sql/src/encoding/",
+    "node/sql/catalog/src/",
+    "node/sql/runtime/src/catalog_cache/",
     "node/storage/src/",
     "node/zoneconfig/src/",
 ];
@@ -206,7 +206,7 @@ pub(crate) fn forms() -> Vec<Form> {
         if ENCODERS.iter().any(|encoder| path.starts_with(encoder)) {
             forms.extend(lines.iter().filter_map(|line| constant_form(package, line)));
         }
-        if path.starts_with("node/value/src/types") {
+        if path.starts_with("node/sql/value/src/types") {
             forms.extend(lines.iter().filter_map(type_form));
         }
     }

@@ -1,0 +1,48 @@
+//! The text of a column's default as the catalogs show it.
+//!
+//! A default is stored as it was written, and bound to its sequences by id. The names in it may be
+//! outdated, or rely on another search path.
+
+use crdb_value::names::quote_literal;
+
+use super::relation::split_relation_name;
+use super::{CatalogData, ColumnDesc, SearchPath, SequenceDesc};
+
+impl CatalogData {
+    /// Finds the one of a default's sequences that a name in its text stands for.
+    pub fn bound_sequence(&self, bound: &[u64], name: &str) -> Option<&SequenceDesc> {
+        let mut parts = split_relation_name(name);
+        let (name, schema) = (parts.pop()?, parts.pop());
+        let named =
+            bound.iter().filter_map(|id| self.sequence_by_id(*id)).filter(|it| it.name == name);
+        let differs = |it: &SequenceDesc| schema.as_deref() != Some(self.schema_name(it.schema()));
+        named.map(|it| &**it).min_by_key(|it| differs(it))
+    }
+
+    /// Returns the declared default of a column, with its sequences named for a search path.
+    pub fn default_text(&self, path: &SearchPath, column: &ColumnDesc) -> Option<String> {
+        let (mut rest, mut text) = (column.shown_default()?, String::new());
+        while let Some((before, written, after)) = next_literal(rest) {
+            // The first argument of nextval, currval or setval.
+            let name = Some(written.replace("''", "'")).filter(|_| before.ends_with("val("));
+            let sequence = name.and_then(|name| self.bound_sequence(&column.sequences, &name));
+            text += before;
+            text += &sequence.map_or_else(
+                || format!("'{written}'"),
+                |it| quote_literal(&path.relation_text(self, it.schema(), &it.name)),
+            );
+            rest = after;
+        }
+        Some(text + rest)
+    }
+}
+
+/// Splits SQL around its first string literal, which keeps its doubled quotes.
+fn next_literal(sql: &str) -> Option<(&str, &str, &str)> {
+    let (before, rest) = sql.split_once('\'')?;
+    let mut end = rest.find('\'')?;
+    while rest.get(end..)?.starts_with("''") {
+        end += 2 + rest.get(end + 2..)?.find('\'')?;
+    }
+    Some((before, rest.get(..end)?, rest.get(end + 1..)?))
+}

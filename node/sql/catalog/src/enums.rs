@@ -1,0 +1,91 @@
+//! The descriptor of an enum type. [`crdb_value::enums`] describes the keys of its values.
+
+use crdb_value::enums::EnumCatalog;
+use crdb_value::{Datum, SqlError, SqlState, SqlType};
+use prost::Message;
+
+use super::acl::Acl;
+
+/// An enum type. Written from `Version::MIGRATIONS` on.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct EnumDesc {
+    /// The id, which is even. The next one is the OID of the array type.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(uint64, tag = "2")]
+    pub database: u64,
+    #[prost(uint64, tag = "3")]
+    pub schema: u64,
+    /// The name, which no other type of the schema has.
+    #[prost(string, tag = "4")]
+    pub name: String,
+    /// The values, sorted by key.
+    #[prost(message, repeated, tag = "5")]
+    pub values: Vec<EnumValue>,
+    /// The owner. Every user may use the type.
+    #[prost(message, required, tag = "6")]
+    pub acl: Acl,
+    #[prost(string, optional, tag = "7")]
+    pub comment: Option<String>,
+}
+
+/// A value of an enum.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct EnumValue {
+    /// The OID in `pg_enum`.
+    #[prost(uint32, tag = "1")]
+    pub oid: u32,
+    #[prost(string, tag = "2")]
+    pub label: String,
+    #[prost(bytes = "vec", tag = "3")]
+    pub key: Vec<u8>,
+}
+
+impl EnumDesc {
+    pub fn oid(&self) -> u32 {
+        u32::try_from(self.id).unwrap_or(u32::MAX)
+    }
+
+    pub fn ty(&self) -> SqlType {
+        SqlType::of_enum(self.oid(), &self.name)
+    }
+
+    /// Returns the type if `oid` is its own, and otherwise its array type.
+    pub fn type_with_oid(&self, oid: u32) -> SqlType {
+        SqlType::of_enum(self.oid() | oid & 1, &self.name)
+    }
+
+    /// Whether `ty` is this type or its array type.
+    pub fn is_used_by(&self, ty: SqlType) -> bool {
+        ty.enum_type().is_some_and(|it| it.oid() == self.oid())
+    }
+
+    /// Returns the position of a label in the order.
+    pub fn position(&self, label: &str) -> Option<usize> {
+        self.values.iter().position(|it| it.label == label)
+    }
+
+    pub(super) fn label(&self, key: &[u8]) -> Option<&str> {
+        let at = self.values.binary_search_by(|it| it.key.as_slice().cmp(key)).ok()?;
+        self.values.get(at).map(|it| it.label.as_str())
+    }
+
+    /// Lists the values in their order.
+    pub fn datums(&self) -> impl DoubleEndedIterator<Item = Datum> {
+        self.values.iter().map(|it| Datum::Enum(self.oid(), it.key.as_slice().into()))
+    }
+}
+
+impl EnumCatalog for EnumDesc {
+    fn enum_key(&self, _: u32, label: &str) -> Option<&[u8]> {
+        self.values.get(self.position(label)?).map(|it| it.key.as_slice())
+    }
+
+    fn enum_label(&self, _: u32, key: &[u8]) -> Option<&str> {
+        self.label(key)
+    }
+}
+
+pub fn duplicate_type(name: &str) -> SqlError {
+    SqlError::new(SqlState::DUPLICATE_OBJECT, format!("type \"{name}\" already exists"))
+}

@@ -1,0 +1,285 @@
+//! The state that the operators of a statement share: its transaction, its memory account and its
+//! caches.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use crdb_keys::{Key, Span};
+use crdb_sql_catalog::limits::Limits;
+use crdb_sql_catalog::role::RoleId;
+use crdb_sql_expr::{Env, EvalCtx, SlotRows, SlotValue, row_memory};
+use crdb_sql_plan::physical::Profile;
+use crdb_sql_runtime::activity::{CancelFlag, WriteFlag};
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sql_runtime::memory::{Account, HeldBytes, HeldMemory, HeldTotal, spill_allowance};
+use crdb_sql_runtime::temp::{Entry, Run, RunReader, RunWriter, StoredRows};
+use crdb_sql_runtime::yield_budget::YieldBudget;
+use crdb_value::{Datum, Result, Row};
+
+use super::pending_keys::PendingKeys;
+use super::staged_writes::{StagedChange, StagedWrites};
+use super::txn::StatementTxn;
+
+/// The key of a cached scan: its plan node, its spans and its row limit.
+type ScanKey = (usize, Vec<Span>, Option<u64>);
+
+/// The execution state that all operators of a statement share.
+pub struct ExecCtx<'a> {
+    pub info: &'a SessionInfo,
+    /// The environment that replaces the session's: that of an owner, or one with newer rights.
+    pub(super) replaced_env: Option<Arc<Env>>,
+    /// The last environment that was made for an owner.
+    owner_env: Option<(RoleId, Arc<Env>)>,
+    pub params: &'a [Datum],
+    pub limits: &'a Limits,
+    pub cancel: &'a CancelFlag,
+    pub write_flag: &'a WriteFlag,
+    pub txn: StatementTxn<'a>,
+    /// The budget to which every loop over rows charges its work.
+    pub yield_budget: YieldBudget<'a>,
+    pub(super) outer: Vec<Row>,
+    pub(super) slots: Vec<SlotValue>,
+    /// The number of rows that the LIMITs above the running operator still need, at least 1. An
+    /// operator with side effects computes no more in one batch.
+    pub(super) rows_wanted: usize,
+    /// The bytes that operators hold. An operator may reset this to an earlier value without
+    /// updating `account`, which catches up at the next reservation.
+    pub(super) memory: usize,
+    /// The bytes in the operators' [`HeldBytes`], with which `account` catches up in the same way.
+    held: HeldTotal,
+    account: Account,
+    /// Cached scan results of correlated subqueries.
+    pub(super) scans: HashMap<ScanKey, Arc<Vec<Row>>>,
+    scan_bytes: usize,
+    /// The rows of materialized WITH queries, by number.
+    pub(super) shared: HashMap<usize, Arc<StoredRows>>,
+    /// The working table of each running recursive query, by number.
+    pub(super) work_tables: HashMap<usize, Vec<Row>>,
+    /// The batch size for lookups in the table that the statement writes.
+    pub(super) lookups: LookupSizer,
+    /// Whether new rows are inserted without an existence check and without being kept in memory. A
+    /// duplicate key error is then built by decoding the key.
+    pub(super) inserts_unchecked: bool,
+    /// The foreign key checks and actions that the statement's writes still need.
+    pub(super) foreign_keys: PendingKeys,
+    /// The row changes so far, while they are staged and not written.
+    pub(super) staged: Option<Box<StagedWrites>>,
+    /// The row counts for EXPLAIN ANALYZE.
+    pub profile: Option<Profile>,
+}
+
+impl<'a> ExecCtx<'a> {
+    pub fn new(
+        info: &'a SessionInfo,
+        params: &'a [Datum],
+        cancel: &'a CancelFlag,
+        write_flag: &'a WriteFlag,
+        txn: StatementTxn<'a>,
+    ) -> Self {
+        Self {
+            limits: &info.node.limits,
+            info,
+            replaced_env: None,
+            owner_env: None,
+            params,
+            cancel,
+            write_flag,
+            txn,
+            yield_budget: YieldBudget::new(&info.node, cancel),
+            outer: Vec::new(),
+            slots: Vec::new(),
+            rows_wanted: usize::MAX,
+            memory: 0,
+            held: HeldTotal::default(),
+            account: Account::new(&info.memory, &info.node.limits),
+            scans: HashMap::new(),
+            scan_bytes: 0,
+            shared: HashMap::new(),
+            work_tables: HashMap::new(),
+            lookups: LookupSizer::default(),
+            inserts_unchecked: false,
+            foreign_keys: PendingKeys::default(),
+            staged: None,
+            profile: None,
+        }
+    }
+
+    /// Returns the context for evaluating expressions.
+    pub(crate) fn eval(&self) -> EvalCtx<'_> {
+        let env = self.replaced_env.as_deref().unwrap_or(&self.info.env);
+        EvalCtx { env, params: self.params, outer: &self.outer, slots: &self.slots }
+    }
+
+    /// Evaluates expressions as `owner` from now on. Returns the `replaced_env` to restore.
+    pub(super) fn run_as(&mut self, owner: RoleId) -> Option<Arc<Env>> {
+        let known = self.owner_env.take().filter(|(role, _)| *role == owner);
+        let known = known.unwrap_or_else(|| (owner, Arc::new(self.info.env.of_owner(owner))));
+        self.replaced_env.replace(Arc::clone(&self.owner_env.insert(known).1))
+    }
+
+    /// Returns the context for evaluating the expressions of indexes.
+    pub(super) fn neutral_eval(&self) -> EvalCtx<'_> {
+        EvalCtx { env: &self.info.node.neutral_env, params: &[], outer: &[], slots: &[] }
+    }
+
+    /// Reserves memory, or fails if that exceeds the statement's or the node's limit.
+    pub(super) fn reserve_memory(&mut self, bytes: usize) -> Result<()> {
+        self.memory = self.memory.saturating_add(bytes);
+        self.account.resize_to(self.reserved())
+    }
+
+    fn reserved(&self) -> usize {
+        self.memory.saturating_add(self.held.bytes()).saturating_add(self.foreign_keys.bytes)
+    }
+
+    /// Like [`Self::reserve_memory`], for as long as `held` lives.
+    pub(super) fn hold(&mut self, held: &mut HeldBytes, bytes: usize) -> Result<()> {
+        self.held.add(held, bytes);
+        self.reserve_memory(0)
+    }
+
+    /// Like [`Self::hold`], for an operator that can spill. Returns false, and reserves nothing, if
+    /// it should.
+    pub(super) fn try_hold(&mut self, held: &mut HeldBytes, bytes: usize) -> Result<bool> {
+        let own = held.bytes().saturating_add(bytes);
+        let fits = !self.info.node.temp.is_enabled()
+            || own <= self.limits.spill_bytes
+                && (own <= spill_allowance(self.limits)
+                    || self.account.try_resize_to(self.reserved().saturating_add(bytes)));
+        if fits {
+            self.hold(held, bytes)?;
+        }
+        Ok(fits)
+    }
+
+    /// Appends a row to a run in temporary storage.
+    pub(super) async fn spill(
+        &mut self,
+        writer: &mut RunWriter,
+        position: u64,
+        row: &[Datum],
+    ) -> Result<()> {
+        self.yield_budget.spend().await?;
+        let bytes = writer.push(&self.info.node.temp, position, row).await?;
+        if let Some(profile) = &mut self.profile {
+            profile.add_spill(bytes);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn finish_run(&mut self, writer: RunWriter) -> Result<Run> {
+        writer.finish(&self.info.node.temp).await
+    }
+
+    pub(super) async fn read_spilled(&mut self, reader: &mut RunReader) -> Result<Option<Entry>> {
+        self.yield_budget.spend().await?;
+        reader.next().await
+    }
+
+    /// Releases memory that was reserved with [`Self::reserve_memory`].
+    pub(super) fn release(&mut self, bytes: usize) {
+        self.memory = self.memory.saturating_sub(bytes);
+    }
+
+    /// Returns the number of keys for the next lookup in the table that the statement writes.
+    pub(super) fn next_lookup(&mut self) -> usize {
+        self.lookups.next(self.limits)
+    }
+
+    pub(super) fn hold_row(&mut self, row: &[Datum]) -> Result<()> {
+        self.reserve_memory(row_memory(row))
+    }
+
+    /// Stages the change of the row with `key`, and reserves its memory.
+    pub(super) async fn stage(&mut self, key: Key, change: StagedChange) -> Result<()> {
+        self.yield_budget.spend().await?;
+        if let Some(staged) = &mut self.staged {
+            let bytes = staged.add(key, change);
+            self.held.add(&mut staged.held, bytes);
+        }
+        self.reserve_memory(0)
+    }
+
+    /// Whether the stored row with `key` has a staged change, and so must be skipped.
+    pub(super) fn has_staged_change(&self, key: &Key) -> bool {
+        self.staged.as_ref().is_some_and(|staged| staged.changed.contains(key))
+    }
+
+    /// Caches the rows of a scan, and clears the cache first if it would grow too large.
+    pub(super) fn cache_scan(&mut self, key: ScanKey, bytes: usize, rows: &Arc<Vec<Row>>) {
+        let most = self.limits.memory_bytes / 4;
+        if self.scan_bytes.saturating_add(bytes) > most {
+            self.scans.clear();
+            self.scan_bytes = 0;
+        }
+        if bytes <= most {
+            self.scan_bytes += bytes;
+            self.scans.insert(key, Arc::clone(rows));
+        }
+    }
+
+    /// Prepares the rows of a subquery for IN, ANY and ALL comparisons.
+    pub(super) async fn slot_rows(&mut self, rows: Vec<Row>) -> Result<SlotRows> {
+        let mut slot = SlotRows::with_capacity(rows.len());
+        for row in rows {
+            self.yield_budget.spend().await?;
+            slot.push(row);
+        }
+        Ok(slot)
+    }
+
+    /// Converts the statement's memory account into a reservation for the rows that it returns.
+    pub fn into_memory(self) -> HeldMemory {
+        HeldMemory::of(self.account)
+    }
+}
+
+/// Chooses the number of keys per lookup request from the row sizes seen so far, to keep responses
+/// near `lookup_bytes`. If the estimate is far too low, the request exceeds its budget and fails,
+/// and the next one is smaller.
+#[derive(Debug, Default)]
+pub(super) struct LookupSizer {
+    asked: bool,
+    /// The size in bytes of the largest recent row, or 0 until one is found.
+    pub(super) largest: usize,
+}
+
+impl LookupSizer {
+    /// Returns the number of keys for the next request.
+    pub(super) fn next(&mut self, limits: &Limits) -> usize {
+        let known = std::mem::replace(&mut self.asked, true);
+        let fits = limits.lookup_bytes / self.largest.max(1);
+        // The estimate decays, or one large row would shrink every later request.
+        self.largest = self.largest.div_ceil(2);
+        let most = if known { limits.lookup_keys } else { limits.lookup_first_keys };
+        most.min(limits.lookup_keys).min(fits).max(1)
+    }
+
+    /// Returns the maximum bytes that a request may read. It is at least `lookup_bytes`, so the
+    /// retry of a request that exceeded it has fewer keys.
+    pub(super) fn budget(limits: &Limits) -> usize {
+        limits.lookup_bytes.saturating_mul(limits.lookup_budget_factor)
+    }
+
+    /// Records the size of a row that was found.
+    pub(super) fn record_row_size(&mut self, bytes: usize) {
+        self.asked = true;
+        self.largest = self.largest.max(bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lookups_grow_again_after_a_large_row_but_not_while_rows_stay_large() {
+        let (limits, mut sizer) = (Limits::default(), LookupSizer::default());
+        for _ in 0..3 {
+            sizer.record_row_size(limits.lookup_bytes);
+            assert_eq!(sizer.next(&limits), 1);
+        }
+        let sizes: Vec<usize> = (0..10).map(|_| sizer.next(&limits)).collect();
+        assert_eq!(sizes, [2, 4, 8, 16, 32, 64, 128, 256, 512, 512]);
+    }
+}

@@ -1,0 +1,326 @@
+//! Hash joins that build on the right side, and nested loop joins if there is no equality
+//! condition. If the right side does not fit in memory, `spilled_join` takes over.
+
+use async_trait::async_trait;
+use crdb_sql_expr::{EvalCtx, Expr};
+use crdb_sql_plan::physical::{Join, JoinStrategy, KeyLookup, Plan, Scan};
+use crdb_sql_runtime::context::KeyValues;
+use crdb_sql_runtime::memory::HeldBytes;
+use crdb_value::{Datum, Result, Row, RowMap};
+
+use super::ExecCtx;
+use super::batch::OutputBatch;
+use super::blocking::BlockingOp;
+use super::op::{BuildFn, Op, Operator};
+use super::probe::{pad_right, probe};
+use super::spilled_join::{SpilledJoin, table_memory};
+
+/// The operator for hash, lookup and nested loop joins.
+pub(super) struct JoinOp<'p> {
+    join: &'p Join,
+    left: Op<'p>,
+    right: Op<'p>,
+    build: BuildFn,
+    built: Option<BuildSide>,
+    /// The join of the whole left side, or in a lookup join of its current batch, if the right rows
+    /// did not fit.
+    spilled: Option<Box<SpilledJoin<'p>>>,
+    /// Set for a lookup join, which reads only the right rows that match each left batch. That is
+    /// cheaper for few rows, and a locking scan must not touch other rows. Maps the join keys to
+    /// the leading columns of the right side's index.
+    lookup: Option<KeyLookup>,
+    /// Left rows that were read but not joined yet.
+    pending: std::vec::IntoIter<Row>,
+    left_done: bool,
+    /// Whether a join above has narrowed a virtual table on the left side.
+    is_left_narrowed: bool,
+}
+
+/// The materialized right side of a join, with its hash table.
+#[derive(Default)]
+struct BuildSide {
+    rows: Vec<Row>,
+    table: RowMap<Vec<usize>>,
+    /// Whether each row has matched, for right and full outer joins.
+    matched: Vec<bool>,
+    /// The number of rows that were checked for having no match, after the left side ended.
+    checked: usize,
+    held: HeldBytes,
+}
+
+impl<'p> JoinOp<'p> {
+    pub(super) fn new(join: &'p Join, build: BuildFn) -> Self {
+        let right = build(&join.right);
+        let lookup = as_full_scan(&right).filter(|scan| {
+            join.strategy == JoinStrategy::Lookup || scan.lock.is_some() && !join.kind.keeps_right()
+        });
+        let lookup = lookup.and_then(|scan| KeyLookup::new(scan, join.keys.iter().map(|(_, r)| r)));
+        Self {
+            join,
+            left: build(&join.left),
+            right,
+            build,
+            built: None,
+            lookup,
+            spilled: None,
+            pending: Vec::new().into_iter(),
+            left_done: false,
+            is_left_narrowed: false,
+        }
+    }
+
+    /// Reads the right side into `built`, or if it does not fit, hands the join over to `spilled`.
+    async fn read_right(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        // A locking scan must be narrowed to the keys, which takes all of them in memory.
+        let may_spill = self.left_lookup().is_none_or(|(scan, _)| scan.lock.is_none());
+        let mut built = BuildSide::default();
+        while let Some(rows) = self.right.next_unlimited(ctx).await? {
+            let mut rows = rows.into_iter();
+            while let Some(row) = rows.next() {
+                ctx.yield_budget.spend().await?;
+                let bytes = table_memory(&row, self.join.keys.len());
+                if !may_spill {
+                    ctx.hold(&mut built.held, bytes)?;
+                } else if !ctx.try_hold(&mut built.held, bytes)? {
+                    built.rows.push(row);
+                    built.rows.extend(rows);
+                    return Box::pin(self.spill(ctx, built.rows, built.held)).await;
+                }
+                built.rows.push(row);
+            }
+        }
+        if !self.join.keys.is_empty() {
+            for (at, row) in built.rows.iter().enumerate() {
+                ctx.yield_budget.spend().await?;
+                let exprs = self.join.keys.iter().map(|(_, right)| right);
+                if let Some(key) = keys(&ctx.eval(), exprs.clone(), row)? {
+                    // Only computed keys have contents of their own.
+                    let computed = exprs.zip(&key).filter(|(e, _)| !matches!(e, Expr::Column(_)));
+                    let bytes = computed.map(|(_, it)| it.memory() - size_of::<Datum>()).sum();
+                    if !may_spill {
+                        ctx.hold(&mut built.held, bytes)?;
+                    } else if bytes > 0 && !ctx.try_hold(&mut built.held, bytes)? {
+                        drop(built.table);
+                        self.right = Op::new(BlockingOp::Rows(Vec::new().into_iter()));
+                        return Box::pin(self.spill(ctx, built.rows, built.held)).await;
+                    }
+                    built.table.entry(key).or_default().push(at);
+                }
+            }
+        }
+        built.matched = vec![false; built.rows.len()];
+        if self.lookup.is_none() {
+            self.narrow_left(ctx, &built.table);
+            self.narrow_virtual_left(&built.table);
+        }
+        self.built = Some(built);
+        Ok(())
+    }
+
+    /// Starts the spilled join, with the right rows that were `read` and their reservation.
+    async fn spill(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        read: Vec<Row>,
+        held: HeldBytes,
+    ) -> Result<()> {
+        let mut left = Op::new(BlockingOp::Rows(std::mem::take(&mut self.pending)));
+        if self.lookup.is_none() {
+            std::mem::swap(&mut left, &mut self.left);
+        }
+        let (plan, right) = ((self.join, self.build), &mut self.right);
+        let spilled = SpilledJoin::start(ctx, plan, left, (read, held), right).await?;
+        self.spilled = Some(Box::new(spilled));
+        Ok(())
+    }
+
+    /// Returns the scan on the left side with the mapping of keys to its spans, if the keys of the
+    /// right side can restrict it.
+    fn left_lookup(&self) -> Option<(&'p Scan, KeyLookup)> {
+        let may_narrow = self.lookup.is_none() && !self.join.kind.keeps_left();
+        let scan = as_full_scan(&self.left).filter(|_| may_narrow)?;
+        Some((scan, KeyLookup::new(scan, self.join.keys.iter().map(|(l, _)| l))?))
+    }
+
+    /// Restricts a scan on the left side to the keys in the hash table, if the scan locks or the
+    /// keys are few.
+    fn narrow_left(&mut self, ctx: &ExecCtx<'_>, table: &RowMap<Vec<usize>>) {
+        if let Some((scan, lookup)) = self.left_lookup()
+            && (table.len() <= ctx.limits.lookup_keys || scan.lock.is_some())
+            && let Op::Scan(op) = &mut self.left
+        {
+            op.narrow(lookup.spans(scan, table.keys()));
+        }
+    }
+
+    /// Restricts the virtual tables on the left side to the keys in the hash table.
+    fn narrow_virtual_left(&mut self, table: &RowMap<Vec<usize>>) {
+        if self.join.kind.keeps_left() {
+            return;
+        }
+        for (at, (left, _)) in self.join.keys.iter().enumerate() {
+            if let Some(column) = virtual_key(&self.join.left, left) {
+                let values = table.keys().filter_map(|key| key.get(at)).cloned().collect();
+                self.left.narrow(KeyValues { column, values });
+            }
+        }
+    }
+
+    /// Reads the left side first if it describes few objects, and restricts the virtual tables on
+    /// the right side to its keys.
+    async fn narrow_virtual_right(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let join = self.join;
+        let keys = join.keys.iter().filter_map(|(l, r)| Some((l, virtual_key(&join.right, r)?)));
+        let keys: Vec<(&Expr, usize)> = keys.collect();
+        if keys.is_empty()
+            || join.kind.keeps_right()
+            || !(self.is_left_narrowed || join.left.lists_few_objects())
+            || join.right.lists_few_objects()
+        {
+            return Ok(());
+        }
+        let rows = self.left.drain(ctx).await?;
+        for (key, column) in keys {
+            let values =
+                rows.iter().map(|row| key.eval(&ctx.eval(), row)).collect::<Result<_>>()?;
+            self.right.narrow(KeyValues { column, values });
+        }
+        self.left = Op::new(BlockingOp::Rows(rows.into_iter()));
+        Ok(())
+    }
+
+    /// Reads the next left batch, and looks up by key the right rows that may match it.
+    async fn look_up(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        self.built = None;
+        let Some(rows) = self.left.next_unlimited(ctx).await? else {
+            self.left_done = true;
+            return Ok(());
+        };
+        let mut matches = Vec::new();
+        for row in &rows {
+            ctx.yield_budget.spend().await?;
+            matches.extend(keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), row)?);
+        }
+        self.right = (self.build)(&self.join.right);
+        if let (Op::Scan(op), Some(lookup)) = (&mut self.right, &self.lookup)
+            && let Some(scan) = op.as_full_scan()
+        {
+            op.narrow(lookup.spans(scan, matches.iter()));
+        }
+        self.pending = rows.into_iter();
+        // The scan's reservation for its spans ends with it.
+        let before = ctx.memory;
+        self.read_right(ctx).await?;
+        ctx.memory = before;
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Operator for JoinOp<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        let is_lookup = self.lookup.is_some();
+        if self.spilled.is_none() && !self.left_done {
+            if is_lookup && self.pending.len() == 0 {
+                self.look_up(ctx).await?;
+            } else if self.built.is_none() {
+                self.narrow_virtual_right(ctx).await?;
+                self.read_right(ctx).await?;
+            }
+        }
+        if let Some(spilled) = &mut self.spilled {
+            let rows = spilled.next(ctx).await?;
+            if rows.is_none() {
+                (self.spilled, self.left_done) = (None, !is_lookup);
+            }
+            return Ok(Some(rows.unwrap_or_default()));
+        }
+        let Some(built) = &mut self.built else { return Ok(None) };
+        if !is_lookup && !self.left_done && self.pending.len() == 0 {
+            let needs_left = !built.rows.is_empty() || self.join.kind.keeps_left();
+            match if needs_left { self.left.next(ctx).await? } else { None } {
+                Some(rows) => self.pending = rows.into_iter(),
+                None => self.left_done = true,
+            }
+        }
+        if self.left_done {
+            let rows = unmatched_right_rows(ctx, self.join, built).await?;
+            if rows.is_none() {
+                self.built = None;
+            }
+            return Ok(rows);
+        }
+        // One left batch may have very many matches, so stop when the output batch is full.
+        let mut out = OutputBatch::new(ctx);
+        while !out.is_full()
+            && let Some(left) = self.pending.next()
+        {
+            ctx.yield_budget.spend().await?;
+            // The positions of the right rows with equal keys, or `None` if there are no keys.
+            let equal = if self.join.keys.is_empty() {
+                None
+            } else {
+                let key = keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), &left)?;
+                Some(key.and_then(|key| built.table.get(&key)).map_or(&[][..], Vec::as_slice))
+            };
+            let right = (built.rows.as_slice(), equal, built.matched.as_mut_slice());
+            probe(ctx, self.join, right, left, &mut out, self.build).await?;
+        }
+        Ok(Some(out.rows))
+    }
+
+    fn narrow(&mut self, keys: KeyValues) {
+        if let Some(column) = keys.column.checked_sub(self.join.left_width) {
+            return self.right.narrow(KeyValues { column, ..keys });
+        }
+        self.is_left_narrowed = true;
+        self.left.narrow(keys);
+    }
+}
+
+/// Returns the column of a join key, if its values can narrow a virtual table in `side`.
+fn virtual_key(side: &Plan, key: &Expr) -> Option<usize> {
+    key.key_column().filter(|column| side.is_virtual_key(*column))
+}
+
+/// Returns the scan if `op` is a full table scan that has not started.
+fn as_full_scan<'p>(op: &Op<'p>) -> Option<&'p Scan> {
+    if let Op::Scan(op) = op { op.as_full_scan() } else { None }
+}
+
+/// Evaluates the join keys of a row. Returns `None` if any is NULL.
+fn keys<'e>(
+    eval: &EvalCtx<'_>,
+    exprs: impl Iterator<Item = &'e Expr>,
+    row: &[Datum],
+) -> Result<Option<Row>> {
+    let mut out = Vec::new();
+    for e in exprs {
+        let value = e.eval(eval, row)?;
+        if value.is_null() {
+            return Ok(None);
+        }
+        out.push(value);
+    }
+    Ok(Some(out))
+}
+
+/// Returns the next right rows that have no match, if the join keeps them.
+async fn unmatched_right_rows(
+    ctx: &mut ExecCtx<'_>,
+    join: &Join,
+    built: &mut BuildSide,
+) -> Result<Option<Vec<Row>>> {
+    let mut out = OutputBatch::new(ctx);
+    while join.kind.keeps_right()
+        && !out.is_full()
+        && let Some(row) = built.rows.get(built.checked)
+    {
+        ctx.yield_budget.spend().await?;
+        if built.matched.get(built.checked) == Some(&false) {
+            out.push(pad_right(join, row))?;
+        }
+        built.checked += 1;
+    }
+    Ok((!out.rows.is_empty()).then_some(out.rows))
+}

@@ -1,0 +1,55 @@
+//! The executor: a tree of operators that pull batches of rows, and the statements that write.
+//!
+//! Only scans and spilling wait for I/O. Operators charge each row to the statement's yield budget
+//! so that other tasks get to run. Buffered state, such as hash tables and sorted rows, counts
+//! against the statement's memory limit, and most of it spills to temporary storage (`spill`).
+
+#![allow(missing_docs, reason = "only the SQL layer uses this crate; its API is `crdb-sql`")]
+
+mod aggregate;
+mod apply;
+mod batch;
+mod blocking;
+mod build;
+mod context;
+mod count;
+mod cursor;
+mod expand;
+mod group;
+mod hash_aggregate;
+mod hash_filter;
+mod join;
+mod lateral;
+mod merge;
+mod op;
+mod pending_keys;
+mod probe;
+mod query;
+mod recursive;
+mod scan;
+mod sequence;
+mod setop;
+mod shared;
+mod sort;
+mod spill;
+mod spilled_join;
+mod srf;
+mod staged_writes;
+mod streaming;
+mod txn;
+mod txn_slot;
+mod virtual_table;
+mod waiting;
+mod window;
+mod write;
+
+pub use context::ExecCtx;
+pub use cursor::{Cursor, QueryContext, recheck_rights};
+pub use pending_keys::DeferredChecks;
+pub use txn::{StatementTxn, commit};
+pub use txn_slot::RowBatch;
+pub use write::{
+    Problem, ProblemKind, Verifier, WriteOutcome, backfill_indexes, check_deferred,
+    commit_statement, fill_rows, finish_statement, run_delete, run_insert, run_staged, run_update,
+    validate_rows,
+};

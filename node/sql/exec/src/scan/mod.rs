@@ -1,0 +1,606 @@
+//! Scans of a table. Those that look up the rows for the entries of a secondary index continue in
+//! `index_join`, and those that push work down to the replicas in `pushdown`.
+//!
+//! A locking scan locks while it reads if it returns every row that it reads: point lookups, and
+//! spans without a filter. Otherwise it reads first and then locks by key the rows that pass the
+//! filter, so that other rows stay unlocked.
+//!
+//! A scan without locks or LIMIT filters each row as it decodes it, and feeds an aggregate in small
+//! batches, because a whole page of decoded rows does not fit in the CPU caches. It also prefetches
+//! the next page or set of keys, so that a remote node can work on it in the meantime.
+
+mod index_join;
+mod parallel;
+mod pushdown;
+mod pushed;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use crdb_keys::Span;
+use crdb_proto::kv::{KeyValue, ScanRequest, request};
+use crdb_sql_catalog::encoding::{RowDecoder, encode_row_key};
+use crdb_sql_expr::row_memory;
+use crdb_sql_plan::physical::{Access, LockWait, Point, RowLock, Scan};
+use crdb_sql_runtime::kv::Batch;
+use crdb_value::{Result, Row, SqlState};
+
+use self::index_join::IndexJoin;
+use self::pushed::{Consumer, PushedScan};
+use super::ExecCtx;
+use super::batch::{retain_matching, row_count};
+use super::context::LookupSizer;
+use super::txn::{LookupResult, strength};
+
+/// The operator for table scans and key lookups.
+pub(super) struct ScanOp<'p> {
+    scan: &'p Scan,
+    /// The decoder for the index that supplies the rows.
+    decoder: RowDecoder<'p>,
+    /// The state of an index join.
+    index_join: Option<IndexJoin>,
+    /// The keys in remote partitions, which are read only if the local ones have no row.
+    remote: Vec<Span>,
+    /// The number of spans for the next request that reads several.
+    span_batch: usize,
+    /// The lock whose wait policy applies to all reads: that of the scan, or of the union it
+    /// belongs to.
+    wait_policy: Option<RowLock>,
+    /// Spans that replace those of the scan's constraint, if a join narrowed the scan.
+    narrowed: Option<Vec<Span>>,
+    state: State,
+    lookups: LookupSizer,
+    /// The number of keys that were prefetched. The next lookup must request exactly these.
+    prefetched_keys: Option<usize>,
+    /// Rows that were read and not decoded yet.
+    page: std::vec::IntoIter<KeyValue>,
+    /// Cleared rows whose allocations are reused, at most one small batch of them.
+    spare: Vec<Row>,
+    consumer: Consumer<'p>,
+    /// The program that finds the rows for a locking scan to lock, or empty.
+    lock_filter: Bytes,
+}
+
+enum State {
+    Start,
+    /// The spans still to read, the next one last, and the number of rows still needed.
+    Spans(Vec<Span>, Option<u64>),
+    /// The cached rows of the same spans, and the position of the next one.
+    Cached(Arc<Vec<Row>>, usize),
+    Pushed(Box<PushedScan>),
+    Done,
+}
+
+impl<'p> ScanOp<'p> {
+    pub(super) fn new(scan: &'p Scan) -> Self {
+        let index_join = scan.is_index_join().then(|| IndexJoin::new(scan));
+        let decoder = match scan.index().filter(|_| index_join.is_none()) {
+            Some(index) => RowDecoder::of_index(&scan.table, &index.layout, &scan.needed),
+            None => RowDecoder::new(&scan.table, &scan.needed),
+        };
+        Self {
+            scan,
+            decoder,
+            index_join,
+            remote: Vec::new(),
+            span_batch: 2,
+            wait_policy: scan.lock,
+            narrowed: None,
+            state: State::Start,
+            lookups: LookupSizer::default(),
+            prefetched_keys: None,
+            page: Vec::new().into_iter(),
+            spare: Vec::new(),
+            consumer: Consumer::Rows(None),
+            lock_filter: Bytes::new(),
+        }
+    }
+
+    /// Returns the plan of this scan if it is a full table scan that has not started.
+    pub(super) fn as_full_scan(&self) -> Option<&'p Scan> {
+        let is_full = matches!(self.state, State::Start)
+            && self.narrowed.is_none()
+            && self.scan.is_full()
+            && self.scan.limit.is_none();
+        is_full.then_some(self.scan)
+    }
+
+    /// Restricts the scan to `spans`.
+    pub(super) fn narrow(&mut self, spans: Vec<Span>) {
+        self.narrowed = Some(spans);
+    }
+
+    /// Takes back a row that the consumer is done with, to reuse its allocation.
+    pub(super) fn recycle(&mut self, ctx: &ExecCtx<'_>, mut row: Row) {
+        if self.spare.len() < ctx.limits.aggregate_batch_rows {
+            row.clear();
+            self.spare.push(row);
+        }
+    }
+
+    /// Returns the address of the scan's plan node, which identifies it in the scan cache.
+    pub(super) fn identity(&self) -> usize {
+        std::ptr::from_ref(self.scan).addr()
+    }
+
+    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        ctx.cancel.check()?;
+        if matches!(self.state, State::Start) {
+            self.start(ctx).await?;
+        }
+        if self.page.len() == 0
+            && self.scan.lock.is_none()
+            && self.index_join.is_none()
+            && let State::Spans(spans, None) = &mut self.state
+            && spans.last().is_some_and(|span| !span.is_point())
+        {
+            let mut spans = std::mem::take(spans);
+            self.page = self.read_page(ctx, &mut spans, ctx.limits.scan_rows).await?.into_iter();
+            self.state = State::Spans(spans, None);
+            return self.decode_page(ctx).await.map(Some);
+        }
+        if self.page.len() > 0 {
+            return self.decode_page(ctx).await.map(Some);
+        }
+        let mut rows = match &mut self.state {
+            State::Spans(spans, left) => {
+                let mut spans = std::mem::take(spans);
+                let mut left = *left;
+                let rows = self.read(ctx, &mut spans, &mut left).await?;
+                self.state = if rows.is_none() { State::Done } else { State::Spans(spans, left) };
+                match rows {
+                    None => return Ok(None),
+                    Some(rows) => rows,
+                }
+            }
+            State::Cached(rows, at) => {
+                let batch: Vec<Row> =
+                    rows.iter().skip(*at).take(ctx.limits.batch_rows).cloned().collect();
+                *at += batch.len();
+                if batch.is_empty() {
+                    return Ok(None);
+                }
+                batch
+            }
+            State::Pushed(_) => return Box::pin(self.next_pushed(ctx)).await,
+            State::Start | State::Done => return Ok(None),
+        };
+        if let Some(filter) = &self.scan.filter {
+            retain_matching(ctx, &mut rows, filter).await?;
+        }
+        Ok(Some(rows))
+    }
+
+    /// Reads up to `rows` keys from the next spans, which are not points, and locks nothing. Short
+    /// spans are read together. After a long one, the next page is prefetched.
+    async fn read_page(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        spans: &mut Vec<Span>,
+        rows: u64,
+    ) -> Result<Vec<KeyValue>> {
+        let ranges = spans.iter().rev().take_while(|span| !span.is_point());
+        let count = match ranges.take(self.span_batch).count() {
+            count @ 2.. => {
+                count.min(self.lookups.next(ctx.limits)).min(usize::try_from(rows).unwrap_or(count))
+            }
+            count => count,
+        };
+        let (bytes, reverse) = (ctx.limits.scan_bytes, self.scan.reverse);
+        let page_of = |spans: &[Span]| {
+            let (mut batch, parts) = (Batch::new(), spans.len() as u64);
+            spans.iter().rev().for_each(|span| {
+                batch.scan(span, rows.div_ceil(parts), bytes.div_ceil(parts), reverse)
+            });
+            batch
+        };
+        let mut asked = spans.split_off(spans.len() - count);
+        // NOWAIT and SKIP LOCKED do not wait for intents either.
+        let no_wait = self.wait_policy.filter(|lock| lock.wait != LockWait::Block);
+        let mut reply = ctx.txn.read_locking(page_of(&asked), no_wait, &self.scan.table).await?;
+        let mut pairs = Vec::new();
+        for at in 0..count {
+            let page = reply.page(at)?;
+            asked.pop();
+            if page.is_complete() {
+                pairs.append(&mut page.all_rows()?);
+                continue;
+            }
+            // The later responses would be out of order, so their spans are read again.
+            spans.append(&mut asked);
+            pairs.append(&mut page.into_rows(spans));
+            self.span_batch = 1;
+            if self.index_join.is_none()
+                && no_wait.is_none()
+                && let Some(next) = spans.last().filter(|span| !span.is_point())
+            {
+                ctx.txn.read_ahead(page_of(std::slice::from_ref(next)), None)?;
+            }
+            return Ok(pairs);
+        }
+        if count > 1 {
+            pairs.iter().for_each(|pair| self.lookups.record_row_size(pair.value.len()));
+        }
+        if (pairs.len() as u64) < rows / 4 {
+            self.span_batch = (count * 4).min(ctx.limits.lookup_keys);
+        }
+        Ok(pairs)
+    }
+
+    /// Decodes the next rows of the page and returns those that pass the filter.
+    async fn decode_page(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Vec<Row>> {
+        let most =
+            if self.feeds_aggregate() { ctx.limits.aggregate_batch_rows } else { usize::MAX };
+        let mut rows = Vec::with_capacity(self.page.len().min(most));
+        while rows.len() < most
+            && let Some(pair) = self.page.next()
+        {
+            ctx.yield_budget.spend().await?;
+            let width = self.scan.table.columns.len();
+            let mut row = self.spare.pop().unwrap_or_else(|| Row::with_capacity(width));
+            self.decoder.decode_into(&mut row, &pair.key, &pair.value)?;
+            if self.scan.filter.is_some() {
+                // A filter can cost as much as decoding, so it is charged separately.
+                ctx.yield_budget.spend().await?;
+            }
+            if self.passes_filter(ctx, &row)? {
+                rows.push(row);
+            } else {
+                self.recycle(ctx, row);
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Counts the rows in the next part of the scan, without fetching them where the ranges can
+    /// count. Returns `None` at the end. The scan must have no filter, lock or LIMIT.
+    pub(super) async fn count(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<u64>> {
+        ctx.cancel.check()?;
+        if matches!(self.state, State::Start) {
+            self.consumer = Consumer::Count;
+            self.start(ctx).await?;
+        }
+        if let State::Pushed(pushed) = &mut self.state {
+            return Box::pin(pushed.count(ctx)).await;
+        }
+        if let State::Spans(spans, None) = &mut self.state
+            && let Some(span) = spans.pop_if(|span| !span.is_point())
+        {
+            let mut batch = Batch::new();
+            batch.count(&span, ctx.limits.scan_rows);
+            let (count, rest) = ctx.txn.read(batch).await?.count(0)?;
+            rest.push_onto(spans);
+            return Ok(Some(count));
+        }
+        let rows = self.next(ctx).await?;
+        Ok(rows.map(|rows| u64::try_from(rows.len()).unwrap_or(u64::MAX)))
+    }
+
+    /// Whether rows are locked by key only after they pass the filter.
+    fn locks_after_filter(&self) -> bool {
+        self.scan.lock.is_some() && self.scan.filter.is_some()
+    }
+
+    async fn start(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let mut spans = match self.narrowed.take() {
+            Some(spans) => spans,
+            None => match &self.scan.access {
+                Access::Union(branches) => Box::pin(union_keys(ctx, self.scan, branches)).await?,
+                _ => self.scan.spans(&ctx.eval())?,
+            },
+        };
+        // A single span is the common case, and too small to account for.
+        if spans.len() > 1 {
+            let bytes = spans.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum();
+            ctx.reserve_memory(bytes)?;
+        }
+        let limit = row_count(ctx, self.scan.limit.as_ref(), SqlState::INVALID_LIMIT, "LIMIT")?;
+        spans.reverse();
+        if ctx.outer.is_empty() {
+            let Some(mut spans) = self.start_pushed(ctx, spans) else { return Ok(()) };
+            self.defer_remote_keys(&mut spans);
+            self.state = State::Spans(spans, limit);
+            return Ok(());
+        }
+        // A correlated subquery often repeats the same scan, so cache its rows.
+        let key = (self.identity(), spans.clone(), limit);
+        if let Some(rows) = ctx.scans.get(&key) {
+            self.state = State::Cached(Arc::clone(rows), 0);
+            return Ok(());
+        }
+        self.defer_remote_keys(&mut spans);
+        let mut all = Vec::new();
+        let mut left = limit;
+        let mut bytes = key.1.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum::<usize>();
+        while let Some(rows) = self.read(ctx, &mut spans, &mut left).await? {
+            for row in &rows {
+                ctx.yield_budget.spend().await?;
+                ctx.hold_row(row)?;
+                bytes += row_memory(row);
+            }
+            all.extend(rows);
+        }
+        let rows = Arc::new(all);
+        // Such a scan has applied its filter, which may depend on the outer row.
+        if !self.locks_after_filter() {
+            ctx.cache_scan(key, bytes, &rows);
+        }
+        self.state = State::Cached(rows, 0);
+        Ok(())
+    }
+
+    /// Moves the keys in remote partitions out of `spans`, if the scan tries the local ones first.
+    fn defer_remote_keys(&mut self, spans: &mut Vec<Span>) {
+        if self.scan.tries_local_first() {
+            let local = &self.scan.local_spans;
+            let is_local = |key: &Span| {
+                local
+                    .get(local.partition_point(|it| it.end <= key.start))
+                    .is_some_and(|it| it.contains_key(&key.start))
+            };
+            (*spans, self.remote) = std::mem::take(spans).into_iter().partition(is_local);
+        }
+    }
+
+    /// Reads the next rows of `spans`, or returns `None` at their end.
+    async fn read(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        spans: &mut Vec<Span>,
+        left: &mut Option<u64>,
+    ) -> Result<Option<Vec<Row>>> {
+        if spans.is_empty() {
+            *spans = std::mem::take(&mut self.remote);
+        }
+        let has_keys = self.index_join.as_ref().is_some_and(IndexJoin::has_keys);
+        if spans.is_empty() && !has_keys || *left == Some(0) {
+            return Ok(None);
+        }
+        let rows = if self.index_join.is_some() {
+            Box::pin(self.read_through_index(ctx, spans, *left)).await?
+        } else if spans.last().is_some_and(Span::is_point)
+            && !self.scan.may_find_hidden_lock_target()
+        {
+            let mut rows = self.read_points(ctx, spans, left.is_none()).await?;
+            if let Some(filter) = self.scan.filter.as_ref().filter(|_| left.is_some()) {
+                retain_matching(ctx, &mut rows, filter).await?;
+            }
+            rows
+        } else if self.locks_after_filter() {
+            self.read_then_lock(ctx, spans, *left).await?
+        } else {
+            self.read_span(ctx, spans, *left).await?
+        };
+        if let Some(left) = left {
+            *left = left.saturating_sub(u64::try_from(rows.len()).unwrap_or(u64::MAX));
+        }
+        Ok(Some(rows))
+    }
+
+    /// Looks up the next point keys of `spans`. With `prefetch`, also prefetches the keys after
+    /// them.
+    async fn read_points(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        spans: &mut Vec<Span>,
+        prefetch: bool,
+    ) -> Result<Vec<Row>> {
+        let keys = self.next_keys(ctx, spans);
+        let (behind, _) = spans.split_at(spans.len() - keys.len());
+        // Until a row has been found, the size of the next response cannot be estimated.
+        if prefetch && self.lookups.largest > 0 && behind.last().is_some_and(Span::is_point) {
+            let next = self.next_keys(ctx, behind);
+            let budget = Some(LookupSizer::budget(ctx.limits));
+            self.prefetched_keys = ctx
+                .txn
+                .read_ahead(build_gets(&next, self.scan.lock), budget)?
+                .then_some(next.len());
+        }
+        let Some(rows) = self.look_up(ctx, &keys).await? else {
+            self.prefetched_keys = None;
+            return Ok(Vec::new());
+        };
+        spans.truncate(spans.len() - keys.len());
+        if !rows.is_empty() {
+            self.remote.clear();
+        }
+        Ok(rows)
+    }
+
+    /// Returns the point keys at the end of `spans` that the next request looks up.
+    fn next_keys(&mut self, ctx: &ExecCtx<'_>, spans: &[Span]) -> Vec<Bytes> {
+        let points = spans.iter().rev().take_while(|span| span.is_point());
+        let most = self.prefetched_keys.take().unwrap_or_else(|| self.lookups.next(ctx.limits));
+        points.take(most).map(|span| span.start.clone()).collect()
+    }
+
+    /// Gets the `keys` that exist, and takes `lock` on them. Returns `None` if the values exceed
+    /// the budget; the caller then retries with fewer keys.
+    async fn get_pairs(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        keys: &[Bytes],
+        lock: Option<RowLock>,
+    ) -> Result<Option<Vec<KeyValue>>> {
+        let (batch, budget) = (build_gets(keys, lock), LookupSizer::budget(ctx.limits));
+
+        let mut reply =
+            match ctx.txn.look_up(batch, self.wait_policy, &self.scan.table, budget).await? {
+                LookupResult::Found(reply) => reply,
+                LookupResult::OverBudget(largest) => {
+                    self.lookups.record_row_size(largest);
+                    return Ok(None);
+                }
+            };
+        let mut pairs = Vec::with_capacity(keys.len());
+        for (i, key) in keys.iter().enumerate() {
+            // The row does not exist, or SKIP LOCKED skipped it.
+            let Some(value) = reply.value(i)? else { continue };
+            self.lookups.record_row_size(value.len());
+            pairs.push(KeyValue { key: key.clone(), value });
+        }
+        Ok(Some(pairs))
+    }
+
+    /// Like [`Self::get_pairs`] with the scan's lock, and decodes the rows.
+    async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Option<Vec<Row>>> {
+        let Some(pairs) = self.get_pairs(ctx, keys, self.scan.lock).await? else { return Ok(None) };
+        let mut rows = Vec::with_capacity(pairs.len());
+        for pair in pairs {
+            ctx.yield_budget.spend().await?;
+            rows.push(self.decoder.decode(&pair.key, &pair.value)?);
+        }
+        Ok(Some(rows))
+    }
+
+    /// Returns the row limit for one scan request.
+    fn page_rows(&self, ctx: &ExecCtx<'_>) -> u64 {
+        let most = ctx.limits.scan_rows;
+        if self.scan.lock.is_some() { ctx.limits.lock_rows.min(most) } else { most }
+    }
+
+    async fn read_span(
+        &self,
+        ctx: &mut ExecCtx<'_>,
+        spans: &mut Vec<Span>,
+        left: Option<u64>,
+    ) -> Result<Vec<Row>> {
+        let Some(span) = spans.pop() else { return Ok(Vec::new()) };
+        let most = self.page_rows(ctx);
+        let wanted = left.map_or(most, |left| left.min(most));
+        let mut batch = Batch::new();
+        let lock = strength(self.scan.lock);
+        batch.scan_locked(&span, wanted, ctx.limits.scan_bytes, self.scan.reverse, lock);
+        let mut reply = ctx.txn.read_locking(batch, self.scan.lock, &self.scan.table).await?;
+        let pairs = reply.page(0)?.into_rows(spans);
+        let mut rows = Vec::with_capacity(pairs.len());
+        for pair in &pairs {
+            ctx.yield_budget.spend().await?;
+            rows.push(self.decoder.decode(&pair.key, &pair.value)?);
+        }
+        Ok(rows)
+    }
+
+    /// Reads the next page of `spans`, then locks the rows that pass the filter, up to `left` of
+    /// them.
+    async fn read_then_lock(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        spans: &mut Vec<Span>,
+        left: Option<u64>,
+    ) -> Result<Vec<Row>> {
+        let Some(mut span) = spans.pop() else { return Ok(Vec::new()) };
+        if span.is_point() {
+            span.end = crdb_keys::encoding::next_key(&span.start).into();
+        }
+        let mut batch = Batch::new();
+        batch.push(request::Kind::Scan(ScanRequest {
+            start: span.start,
+            end: span.end,
+            max_rows: self.page_rows(ctx),
+            max_bytes: ctx.limits.scan_bytes,
+            reverse: self.scan.reverse,
+            program: self.lock_filter.clone(),
+            ..ScanRequest::default()
+        }));
+        // NOWAIT and SKIP LOCKED do not wait for intents either.
+        let no_wait = self.scan.lock.filter(|lock| lock.wait != LockWait::Block);
+        let mut reply = ctx.txn.read_locking(batch, no_wait, &self.scan.table).await?;
+        let pairs = reply.page(0)?.into_rows(spans);
+        let wanted = left.and_then(|left| usize::try_from(left).ok()).unwrap_or(usize::MAX);
+        let mut passing = Vec::new();
+        for pair in pairs {
+            ctx.yield_budget.spend().await?;
+            self.lookups.record_row_size(pair.value.len());
+            let row = self.decoder.decode(&pair.key, &pair.value)?;
+            if self.passes_filter(ctx, &row)? {
+                passing.push(pair.key);
+            }
+        }
+        self.lock_rows(ctx, &passing, wanted).await
+    }
+
+    /// Locks the rows with the keys `passing`, until `wanted` of them have passed the filter again.
+    async fn lock_rows(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        mut passing: &[Bytes],
+        wanted: usize,
+    ) -> Result<Vec<Row>> {
+        let mut rows = Vec::new();
+        while rows.len() < wanted && !passing.is_empty() {
+            let most = self.lookups.next(ctx.limits).min(wanted - rows.len());
+            let (chunk, behind) = passing.split_at(most.min(passing.len()));
+            let Some(found) = self.look_up(ctx, chunk).await? else { continue };
+            passing = behind;
+            for row in found {
+                if self.passes_filter(ctx, &row)? {
+                    rows.push(row);
+                }
+            }
+        }
+        Ok(rows)
+    }
+
+    fn passes_filter(&self, ctx: &ExecCtx<'_>, row: &Row) -> Result<bool> {
+        // Under SKIP LOCKED a row may be newer than its entry, and hidden by now.
+        let policy = self.scan.policy.as_deref().filter(|_| self.index_join.is_some());
+        for condition in policy.unwrap_or_default() {
+            if !condition.eval_bool(&ctx.eval(), row)? {
+                return Ok(false);
+            }
+        }
+        match &self.scan.filter {
+            Some(filter) => filter.eval_bool(&ctx.eval(), row),
+            None => Ok(true),
+        }
+    }
+}
+
+/// Returns the gets for `keys`.
+fn build_gets(keys: &[Bytes], lock: Option<RowLock>) -> Batch {
+    let mut batch = Batch::new();
+    for key in keys {
+        batch.get_locked(key.clone(), strength(lock), false);
+    }
+    batch
+}
+
+/// Returns the primary keys that any of `branches` finds, in the direction of `scan`.
+async fn union_keys(ctx: &mut ExecCtx<'_>, scan: &Scan, branches: &[Scan]) -> Result<Vec<Span>> {
+    let (mut keys, before) = (BTreeSet::new(), ctx.memory);
+    for branch in branches {
+        let mut op = ScanOp { wait_policy: scan.lock, ..ScanOp::new(branch) };
+        while let Some(rows) = Box::pin(op.next(ctx)).await? {
+            for row in rows {
+                ctx.yield_budget.spend().await?;
+                let key = encode_row_key(&scan.table, &row);
+                ctx.reserve_memory(size_of::<Span>() + key.len())?;
+                keys.insert(key);
+            }
+        }
+    }
+    ctx.memory = before;
+    let spans = keys.into_iter().map(Span::point);
+    Ok(if scan.reverse { spans.rev().collect() } else { spans.collect() })
+}
+
+/// Reads one row by its full key without building operators, the fast path of most statements.
+pub(super) async fn read_point(
+    ctx: &mut ExecCtx<'_>,
+    scan: &Scan,
+    point: Point,
+) -> Result<Option<Row>> {
+    ctx.cancel.check()?;
+    let Point::Key(key) = point else { return Ok(None) };
+    let mut batch = Batch::new();
+    batch.get_locked(key.clone(), strength(scan.lock), false);
+    let mut reply = ctx.txn.read_locking(batch, scan.lock, &scan.table).await?;
+    let Some(value) = reply.value(0)? else { return Ok(None) };
+    let row = RowDecoder::new(&scan.table, &scan.needed).decode(&key, &value)?;
+    match &scan.filter {
+        Some(filter) if !filter.eval_bool(&ctx.eval(), &row)? => Ok(None),
+        _ => Ok(Some(row)),
+    }
+}

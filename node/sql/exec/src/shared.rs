@@ -1,0 +1,83 @@
+//! Materialized WITH queries, which run once however often they are read.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use crdb_sql_expr::row_memory;
+use crdb_sql_plan::physical::Plan;
+use crdb_sql_runtime::memory::HeldBytes;
+use crdb_sql_runtime::temp::{RunReader, RunWriter, StoredRows};
+use crdb_value::{Result, Row};
+
+use super::ExecCtx;
+use super::batch::OutputBatch;
+use super::op::{BuildFn, Op, Operator};
+
+/// The operator for one reference to a materialized WITH query.
+pub(super) struct SharedOp<'p> {
+    number: usize,
+    plan: &'p Plan,
+    build: BuildFn,
+    /// The rows, the number of those in memory that were returned, and a reader of the others.
+    reading: Option<(Arc<StoredRows>, usize, RunReader)>,
+}
+
+impl<'p> SharedOp<'p> {
+    pub(super) fn new(number: usize, plan: &'p Plan, build: BuildFn) -> Self {
+        Self { number, plan, build, reading: None }
+    }
+
+    /// Returns the rows, and runs the query unless another reference has.
+    async fn rows(&self, ctx: &mut ExecCtx<'_>) -> Result<Arc<StoredRows>> {
+        if let Some(rows) = ctx.shared.get(&self.number) {
+            return Ok(Arc::clone(rows));
+        }
+        let before = ctx.memory;
+        let rows = Arc::new(store(ctx, (self.build)(self.plan)).await?);
+        ctx.memory = before;
+        ctx.shared.insert(self.number, Arc::clone(&rows));
+        Ok(rows)
+    }
+}
+
+#[async_trait]
+impl Operator for SharedOp<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        if self.reading.is_none() {
+            let rows = self.rows(ctx).await?;
+            let spilled = rows.spilled.clone().into_reader();
+            self.reading = Some((rows, 0, spilled));
+        }
+        let Some((rows, sent, spilled)) = &mut self.reading else { return Ok(None) };
+        let mut out = OutputBatch::new(ctx);
+        while !out.is_full() {
+            ctx.yield_budget.spend().await?;
+            if let Some(row) = rows.in_memory.get(*sent) {
+                *sent += 1;
+                out.push(row.clone())?;
+            } else if let Some(entry) = spilled.next().await? {
+                out.push(entry.row)?;
+            } else {
+                break;
+            }
+        }
+        Ok((!out.rows.is_empty()).then_some(out.rows))
+    }
+}
+
+/// Pulls all rows, and keeps in memory as many as fit.
+async fn store(ctx: &mut ExecCtx<'_>, mut input: Op<'_>) -> Result<StoredRows> {
+    let (mut in_memory, mut held) = (Vec::new(), HeldBytes::default());
+    let mut writer = RunWriter::default();
+    while let Some(rows) = input.next_unlimited(ctx).await? {
+        for row in rows {
+            ctx.yield_budget.spend().await?;
+            if writer.is_empty() && ctx.try_hold(&mut held, row_memory(&row))? {
+                in_memory.push(row);
+            } else {
+                ctx.spill(&mut writer, 0, &row).await?;
+            }
+        }
+    }
+    Ok(StoredRows { in_memory, spilled: ctx.finish_run(writer).await?, _held: held })
+}

@@ -1,0 +1,273 @@
+//! UPSERT and INSERT ... ON CONFLICT.
+//!
+//! The *arbiters* are the unique indexes whose conflicts the statement resolves. For a chunk of new
+//! rows, their keys in all arbiters are locked, and the rows that have those keys are read. The new
+//! rows are then applied one by one.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use crdb_keys::Key;
+use crdb_sql_catalog::encoding::{RowDecoder, encode_row_key};
+use crdb_sql_plan::physical::{Conflict, IndexWriter, InsertPlan};
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
+
+use super::change::update_rows;
+use super::entries::{index_entry, lock_all, rival_keys};
+use super::policy::{CheckedRow, check_policies};
+use super::rows::{apply_assignments, complete_row, insert_rows};
+use super::unique::{identity, lock_keys, lock_rows};
+use super::writer::RowWriter;
+use crate::ExecCtx;
+use crate::apply::apply;
+use crate::build::build;
+
+/// A row's unique key in an arbiter: the position of a secondary index, or `None` for the primary
+/// key.
+type ArbiterKey = (Option<usize>, Key);
+
+/// The keys of the rows that a statement has written, to detect a row that is affected twice.
+#[derive(Default)]
+pub(super) struct WrittenKeys(HashSet<ArbiterKey>);
+
+impl WrittenKeys {
+    /// Returns the keys of the rows that earlier parts of a staged statement add to the table.
+    pub(super) async fn of_earlier_parts(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<Self> {
+        let mut seen = Self::default();
+        let resolves = !matches!(plan.conflict, Conflict::Fail);
+        let Some(staged) = ctx.staged.take_if(|_| resolves) else { return Ok(seen) };
+        for rows in staged.earlier.iter().filter(|rows| rows.table == plan.table.id) {
+            for row in rows.new_rows() {
+                ctx.yield_budget.spend().await?;
+                let keys = arbiter_keys(ctx, plan, &encode_row_key(&plan.table, row), row)?;
+                seen.extend(ctx, keys)?;
+            }
+        }
+        ctx.staged = Some(staged);
+        Ok(seen)
+    }
+
+    /// Adds keys. Their memory stays reserved until the statement ends.
+    fn extend(&mut self, ctx: &mut ExecCtx<'_>, keys: Vec<ArbiterKey>) -> Result<()> {
+        for key in keys {
+            ctx.reserve_memory(2 * size_of::<ArbiterKey>() + key.1.len())?;
+            self.0.insert(key);
+        }
+        Ok(())
+    }
+}
+
+fn arbiters(plan: &InsertPlan) -> impl Iterator<Item = (usize, &IndexWriter)> {
+    plan.arbiters.iter().filter_map(|at| Some((*at, plan.rules.target.indexes.get(*at)?)))
+}
+
+/// Returns the keys of a row in all arbiters. `key` is its stored key.
+fn arbiter_keys(
+    ctx: &ExecCtx<'_>,
+    plan: &InsertPlan,
+    key: &Key,
+    row: &[Datum],
+) -> Result<Vec<ArbiterKey>> {
+    let mut keys =
+        Vec::from_iter(plan.resolves_primary_key.then(|| (None, identity(&plan.table, key, row))));
+    for (at, index) in arbiters(plan) {
+        keys.extend(
+            index_entry(index, ctx, row)?.and_then(|entry| Some((Some(at), entry.unique_part?))),
+        );
+    }
+    Ok(keys)
+}
+
+/// Locks the arbiter keys of `rows`, and returns the existing rows that have them. Returns `None`
+/// if those exceed the budget; the caller then retries with fewer.
+async fn lock_existing_rows(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    rows: &[(Key, Row)],
+) -> Result<Option<HashMap<ArbiterKey, Arc<Row>>>> {
+    let (table, wanted) = (&plan.table, vec![true; plan.table.columns.len()]);
+    let decoder = RowDecoder::new(table, &wanted);
+    let mut found = HashMap::new();
+    if plan.resolves_primary_key {
+        let identities: Vec<Key> =
+            rows.iter().map(|(key, row)| identity(table, key, row)).collect();
+        let Some(locked) = lock_rows(ctx, table, &identities).await? else { return Ok(None) };
+        for (identity, (key, value)) in locked {
+            found.insert((None, identity), Arc::new(decoder.decode(&key, &value)?));
+        }
+    }
+    for (at, writer) in arbiters(plan) {
+        let Some(index) = &writer.index else { continue };
+        let (mut keys, mut parts) = (Vec::new(), Vec::new());
+        for (_, row) in rows {
+            let Some(entry) = index_entry(writer, ctx, row)? else { continue };
+            keys.extend(rival_keys(writer, &entry));
+            parts.resize(keys.len(), entry.unique_part.unwrap_or_default());
+        }
+        let entries = RowDecoder::of_index(table, &index.layout, &wanted);
+        let (mut row_keys, mut hits) = (Vec::new(), Vec::new());
+        for ((key, part), value) in
+            keys.iter().zip(parts).zip(lock_all(ctx, &plan.rules.target, &keys).await?)
+        {
+            if let Some(value) = value {
+                row_keys.push(encode_row_key(table, &entries.decode(key, &value)?));
+                hits.push(part);
+            }
+        }
+        let Some(values) = lock_keys(ctx, table, &row_keys).await? else { return Ok(None) };
+        for ((key, part), value) in row_keys.iter().zip(hits).zip(values) {
+            let value = value.ok_or_else(|| {
+                SqlError::new(
+                    SqlState::DATA_CORRUPTED,
+                    format!("index \"{}\" has an entry without a row", writer.name()),
+                )
+            })?;
+            found.insert((Some(at), part), Arc::new(decoder.decode(key, &value)?));
+        }
+    }
+    if ctx.staged.is_some() {
+        found.retain(|_, row| !ctx.has_staged_change(&encode_row_key(table, row)));
+    }
+    Ok(Some(found))
+}
+
+fn affected_twice_error(conflict: &Conflict) -> SqlError {
+    let command = if matches!(conflict, Conflict::Upsert { .. }) {
+        "UPSERT"
+    } else {
+        "ON CONFLICT DO UPDATE"
+    };
+    SqlError::new(SqlState::CARDINALITY, format!("{command} command cannot affect row a second time"))
+.with_hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values.")
+}
+
+/// Whether an UPSERT can write without reading: it sets all columns, nothing depends on the old
+/// values, and the old row cannot be in another partition.
+fn is_blind(plan: &InsertPlan) -> bool {
+    let Conflict::Upsert { whole } = plan.conflict else { return false };
+    let is_set =
+        |(at, source): (usize, &Option<usize>)| source.is_some() || plan.table.is_key_column(at);
+    (whole || plan.sources.iter().enumerate().all(is_set))
+        && plan.new_checks.is_empty()
+        && !plan.table.has_listed_prefixes()
+        && !plan.rules.target.has_dependents()
+}
+
+/// Returns the new values of the row `old`, with which `row` conflicts, or `None` if it stays.
+async fn resolve(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    old: &[Datum],
+    mut row: Row,
+) -> Result<Option<Row>> {
+    match &plan.conflict {
+        Conflict::Upsert { whole } => {
+            // Columns that are not named keep their values.
+            for ((slot, old), source) in row.iter_mut().zip(old).zip(&plan.sources) {
+                if source.is_none() && !whole {
+                    slot.clone_from(old);
+                }
+            }
+            complete_row(ctx, &plan.rules.target, &mut row)?;
+            Ok(Some(row))
+        }
+        Conflict::DoUpdate { sets, set_subqueries, filter, filter_subqueries } => {
+            let mut pair = [old, &row].concat();
+            if let Some(filter) = filter {
+                pair = apply(ctx, pair, filter_subqueries, build).await?;
+                if !filter.eval_bool(&ctx.eval(), &pair)? {
+                    return Ok(None);
+                }
+                pair.truncate(old.len() + row.len());
+            }
+            let pair = apply(ctx, pair, set_subqueries, build).await?;
+            apply_assignments(ctx, &plan.rules.target, sets, old, &pair).map(Some)
+        }
+        Conflict::DoNothing | Conflict::Fail => Ok(None),
+    }
+}
+
+/// New rows that are inserted together, to check their other unique keys in one request.
+#[derive(Default)]
+struct NewRows {
+    keys: Vec<Key>,
+    rows: Vec<Row>,
+}
+
+impl NewRows {
+    async fn flush(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        plan: &InsertPlan,
+        written: &mut Vec<Row>,
+    ) -> Result<()> {
+        let Self { keys, rows } = std::mem::take(self);
+        insert_rows(ctx, &plan.rules.target, keys, &rows, !plan.resolves_primary_key).await?;
+        written.extend(rows);
+        Ok(())
+    }
+}
+
+/// Inserts rows or updates those that they conflict with. Returns the written rows.
+pub(super) async fn resolve_conflicts(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    rows: Vec<(Key, Row)>,
+    seen: &mut WrittenKeys,
+) -> Result<Vec<Row>> {
+    let (table, blind) = (&plan.table, is_blind(plan) && ctx.staged.is_none());
+    let mut written = Vec::with_capacity(rows.len());
+    let mut rows = rows.into_iter();
+    while rows.len() > 0 {
+        let count = if blind { rows.len() } else { ctx.next_lookup().min(rows.len()) };
+        let chunk = rows.as_slice().get(..count).filter(|_| !blind).unwrap_or_default();
+        let Some(mut found) = lock_existing_rows(ctx, plan, chunk).await? else { continue };
+        let mut new_rows = NewRows::default();
+        for (key, row) in rows.by_ref().take(count) {
+            ctx.yield_budget.spend().await?;
+            let keys = arbiter_keys(ctx, plan, &key, &row)?;
+            if keys.iter().any(|key| seen.0.contains(key)) {
+                match &plan.conflict {
+                    Conflict::DoNothing => continue,
+                    conflict => return Err(affected_twice_error(conflict)),
+                }
+            }
+            let Some(old) = keys.iter().find_map(|key| found.get(key)).cloned() else {
+                seen.extend(ctx, keys)?;
+                if blind {
+                    RowWriter(table).replace(ctx, key, &row).await?;
+                    written.push(row);
+                    continue;
+                }
+                // Two new rows in different partitions could have the same primary key.
+                if !plan.resolves_primary_key && table.has_listed_prefixes() {
+                    new_rows.flush(ctx, plan, &mut written).await?;
+                }
+                new_rows.keys.push(key);
+                new_rows.rows.push(row);
+                continue;
+            };
+            // This comes first, because the action's expressions must not see a hidden row.
+            let [of_old, of_new] = &plan.conflict_checks;
+            check_policies(ctx, table, of_old, (CheckedRow::Conflicting, &old)).await?;
+            let Some(new) = resolve(ctx, plan, &old, row).await? else { continue };
+            check_policies(ctx, table, of_new, (CheckedRow::New, &new)).await?;
+            new_rows.flush(ctx, plan, &mut written).await?;
+            for key in arbiter_keys(ctx, plan, &encode_row_key(table, &old), &old)? {
+                found.remove(&key);
+            }
+            let keys = arbiter_keys(ctx, plan, &encode_row_key(table, &new), &new)?;
+            seen.extend(ctx, keys)?;
+            update_rows(
+                ctx,
+                &plan.rules.target,
+                vec![(Arc::unwrap_or_clone(old), new.clone())],
+                true,
+            )
+            .await?;
+            written.push(new);
+        }
+        new_rows.flush(ctx, plan, &mut written).await?;
+    }
+    Ok(written)
+}

@@ -1,0 +1,296 @@
+//! The checks of foreign keys.
+//!
+//! A key value violates its constraint if a referencing row has it and no referenced row does.
+//! Every write that can make this true queues the value. A value that passes is done with, at any
+//! time, because a later write queues it again. Long statements therefore check as they go, and
+//! keep only the failures for their end.
+//!
+//! Invariant: the commit validates the reads of all checks, at every isolation level. Of two
+//! transactions that together would violate a constraint, each has read what the other writes, so
+//! at most one commits. The shared locks under READ COMMITTED only turn that conflict into a wait.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crdb_sql_catalog::elements::KeyAction;
+use crdb_sql_catalog::encoding::format_values;
+use crdb_sql_expr::SlotValue;
+use crdb_sql_plan::physical::{ForeignKeyPlan, KeyProbe, LockWait, RowLock, Scan, TableRules};
+use crdb_sql_runtime::planted::PlantedSqlBug;
+use crdb_value::{Datum, Result, Row, RowSet, SqlError, SqlState, SqlType};
+
+use super::entries::RowChange;
+use crate::ExecCtx;
+use crate::pending_keys::{DeferredChecks, KeyChecks, KeyEvent};
+use crate::scan::ScanOp;
+
+pub(super) fn format_probe(probe: &KeyProbe, ctx: &ExecCtx<'_>, value: &[Datum]) -> String {
+    let columns = probe.columns.iter().map(|at| probe.scan.table.columns.get(*at));
+    let parts = columns.zip(value).zip(&probe.padding).map(|((column, value), padding)| {
+        (
+            column.map_or("", |it| &it.name),
+            padding.pad(value),
+            column.map_or(SqlType::Text, |it| it.spec.ty),
+        )
+    });
+    format_values(parts, &ctx.info.env.format)
+}
+
+/// A scan for the rows that have any of some key values.
+pub(super) struct ProbeScan<'p> {
+    op: ScanOp<'p>,
+    /// The slot with the values, which the scan's filter reads.
+    slots: Vec<SlotValue>,
+}
+
+impl<'p> ProbeScan<'p> {
+    /// Creates the scan. `scan` is the probe's own, or a locking copy of it.
+    pub(super) async fn new(
+        ctx: &mut ExecCtx<'_>,
+        probe: &KeyProbe,
+        scan: &'p Scan,
+        values: Vec<Row>,
+    ) -> Result<Self> {
+        let mut op = ScanOp::new(scan);
+        if let Some(lookup) = &probe.lookup {
+            op.narrow(lookup.padded_spans(scan, values.iter(), &probe.padding));
+        }
+        Ok(Self { op, slots: vec![SlotValue::Rows(Arc::new(ctx.slot_rows(values).await?))] })
+    }
+
+    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        let memory = ctx.memory;
+        std::mem::swap(&mut ctx.slots, &mut self.slots);
+        ctx.txn.validates_reads = !ctx.info.node.has_bug(PlantedSqlBug::UnvalidatedForeignKeys);
+        let rows = Box::pin(self.op.next(ctx)).await;
+        ctx.txn.validates_reads = false;
+        std::mem::swap(&mut ctx.slots, &mut self.slots);
+        ctx.memory = memory;
+        rows
+    }
+}
+
+/// Keeps the `values` that some row has, or with `present` false those that none has.
+async fn retain_by_presence(
+    ctx: &mut ExecCtx<'_>,
+    probe: &KeyProbe,
+    lock: Option<RowLock>,
+    values: &mut Vec<Row>,
+    present: bool,
+) -> Result<()> {
+    let locking = lock.map(|_| {
+        let mut scan = probe.scan.clone();
+        (scan.lock, scan.filter) = (lock, None);
+        scan
+    });
+    let scan = locking.as_ref().filter(|_| probe.lookup.is_some()).unwrap_or(&probe.scan);
+    // Without an index, every probe reads the whole table.
+    let per_scan = if probe.lookup.is_some() { ctx.limits.lookup_keys } else { usize::MAX };
+    let mut missing: RowSet = values.iter().cloned().collect();
+    for chunk in values.chunks(per_scan) {
+        let mut rows = ProbeScan::new(ctx, probe, scan, chunk.to_vec()).await?;
+        while !missing.is_empty()
+            && let Some(rows) = rows.next(ctx).await?
+        {
+            for row in rows {
+                missing.remove(&probe.value(&row));
+            }
+        }
+    }
+    values.retain(|value| missing.contains(value) != present);
+    Ok(())
+}
+
+/// Keeps the `values` that no referenced row has.
+pub(super) async fn retain_orphans(
+    ctx: &mut ExecCtx<'_>,
+    key: &ForeignKeyPlan,
+    values: &mut Vec<Row>,
+) -> Result<()> {
+    let locks = ctx.txn.is_read_committed()?
+        && !ctx.info.node.has_bug(PlantedSqlBug::UnvalidatedForeignKeys);
+    let lock = locks.then_some(RowLock { exclusive: false, wait: LockWait::Block });
+    retain_by_presence(ctx, &key.parent, lock, values, false).await
+}
+
+impl KeyChecks {
+    /// Drops the values that pass the cheaper half of the check, which usually all do.
+    pub(super) async fn retain_suspects(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        match self.event {
+            KeyEvent::Referenced => retain_orphans(ctx, &self.key, &mut self.values).await,
+            _ => retain_by_presence(ctx, &self.key.child, None, &mut self.values, true).await,
+        }
+    }
+
+    /// Completes the check after [`Self::retain_suspects`].
+    pub(super) async fn check_suspects(mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        match self.event {
+            KeyEvent::Restricted => {}
+            KeyEvent::Removed => retain_orphans(ctx, &self.key, &mut self.values).await?,
+            KeyEvent::Referenced => {
+                retain_by_presence(ctx, &self.key.child, None, &mut self.values, true).await?
+            }
+        }
+        match (self.values.first(), self.event) {
+            (None, _) => Ok(()),
+            (Some(value), KeyEvent::Referenced) => Err(orphan_error(ctx, &self.key, value)),
+            (Some(value), _) => Err(still_referenced_error(ctx, &self.key, value)),
+        }
+    }
+}
+
+fn violation_error(key: &ForeignKeyPlan, message: String, detail: String) -> SqlError {
+    let error = SqlError::new(SqlState::FOREIGN_KEY_VIOLATION, message);
+    error.with_detail(detail).with_table(&key.child.scan.table.name).with_constraint(&key.desc.name)
+}
+
+/// Returns the error for a referencing row with `value`, which may mix NULL with other values.
+pub(super) fn orphan_error(ctx: &ExecCtx<'_>, key: &ForeignKeyPlan, value: &[Datum]) -> SqlError {
+    let (name, child, parent) =
+        (&key.desc.name, &key.child.scan.table.name, &key.parent.scan.table.name);
+    let detail = match value.iter().any(Datum::is_null) {
+        true => "MATCH FULL does not allow mixing of null and nonnull key values.".to_owned(),
+        false if !ctx.info.env.rights.may_read(key.child.scan.table.id) => {
+            format!("Key is not present in table \"{parent}\".")
+        }
+        false => {
+            format!(
+                "Key {} is not present in table \"{parent}\".",
+                format_probe(&key.child, ctx, value)
+            )
+        }
+    };
+    violation_error(
+        key,
+        format!("insert or update on table \"{child}\" violates foreign key constraint \"{name}\""),
+        detail,
+    )
+}
+
+fn still_referenced_error(ctx: &ExecCtx<'_>, key: &ForeignKeyPlan, value: &[Datum]) -> SqlError {
+    let (name, child, parent) =
+        (&key.desc.name, &key.child.scan.table.name, &key.parent.scan.table.name);
+    violation_error(
+        key,
+        format!(
+            "update or delete on table \"{parent}\" violates foreign key constraint \"{name}\" on table \"{child}\""
+        ),
+        match ctx.info.env.rights.may_read(key.parent.scan.table.id) {
+            true => {
+                let values = format_probe(&key.parent, ctx, value);
+                format!("Key {values} is still referenced from table \"{child}\".")
+            }
+            false => format!("Key is still referenced from table \"{child}\"."),
+        },
+    )
+}
+
+/// Returns the key value of a referencing row, or `None` if NULL exempts it from the check.
+pub(super) fn referencing_value(
+    ctx: &ExecCtx<'_>,
+    key: &ForeignKeyPlan,
+    row: &[Datum],
+) -> Result<Option<Row>> {
+    let value = key.child.value(row);
+    match value.iter().filter(|it| it.is_null()).count() {
+        0 => Ok(Some(value)),
+        nulls if key.desc.match_full && nulls < value.len() => Err(orphan_error(ctx, key, &value)),
+        _ => Ok(None),
+    }
+}
+
+/// Queues the checks and actions that changed rows need.
+pub(super) async fn queue_key_work(
+    ctx: &mut ExecCtx<'_>,
+    rules: &TableRules,
+    changes: &[RowChange<'_>],
+) -> Result<()> {
+    for change in changes {
+        ctx.yield_budget.spend().await?;
+        for key in &rules.foreign_keys {
+            let Some(new) = change.new else { break };
+            let is_new = change.old.is_none_or(|old| key.child.value(old) != key.child.value(new));
+            // The row may move to a key that the validation has passed, or will not reach.
+            if (is_new || key.desc.validity().is_pending() && change.moves(rules))
+                && let Some(value) = referencing_value(ctx, key, new)?
+            {
+                ctx.foreign_keys.add_check(key, KeyEvent::Referenced, value);
+            }
+        }
+        for reference in &rules.references {
+            let (key, Some(old)) = (&reference.key, change.old) else { break };
+            let (old, new) = (key.parent.value(old), change.new.map(|new| key.parent.value(new)));
+            if old.iter().any(Datum::is_null) || new.as_ref() == Some(&old) {
+                continue;
+            }
+            match if new.is_some() { reference.on_update } else { reference.on_delete } {
+                KeyAction::NoAction => ctx.foreign_keys.add_check(key, KeyEvent::Removed, old),
+                KeyAction::Restrict => ctx.foreign_keys.add_check(key, KeyEvent::Restricted, old),
+                _ => ctx.foreign_keys.add_action(reference, old, new),
+            }
+        }
+    }
+    ctx.reserve_memory(0)
+}
+
+/// Runs the queued checks before the statement has ended, and keeps the failures for its end.
+pub(super) async fn check_early(ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let is_indexed =
+        |it: &KeyChecks| it.event == KeyEvent::Referenced || it.key.child.lookup.is_some();
+    // A check without an index reads a whole table, so it waits for as many values as fit in
+    // memory.
+    let is_large = ctx.foreign_keys.is_large(ctx.limits);
+    let (due, waiting): (BTreeMap<_, _>, _) = std::mem::take(&mut ctx.foreign_keys.checks)
+        .into_iter()
+        .partition(|(_, it)| is_large || is_indexed(it));
+    ctx.foreign_keys.checks = waiting;
+    for (_, mut checks) in due {
+        let before = checks.bytes();
+        checks.retain_suspects(ctx).await?;
+        ctx.foreign_keys.bytes -= before - checks.bytes();
+        if !checks.values.is_empty() {
+            ctx.foreign_keys.failed.push(checks);
+        }
+    }
+    Ok(())
+}
+
+/// Runs the remaining checks of a statement. The failures of deferred constraints go to `deferred`.
+pub(super) async fn check_at_end(
+    ctx: &mut ExecCtx<'_>,
+    mut deferred: Option<&mut DeferredChecks>,
+) -> Result<()> {
+    let mut all = std::mem::take(&mut ctx.foreign_keys.failed);
+    all.extend(std::mem::take(&mut ctx.foreign_keys.checks).into_values());
+    all.sort_by_key(|checks| (checks.event, checks.key.desc.oid));
+    for mut checks in all {
+        checks.retain_suspects(ctx).await?;
+        match deferred.as_deref_mut().filter(|deferred| deferred.defers(&checks)) {
+            Some(deferred) => deferred.add(checks, ctx.limits.memory_bytes)?,
+            None => checks.check_suspects(ctx).await?,
+        }
+    }
+    Ok(())
+}
+
+/// Runs the deferred checks of a transaction: all at its commit, and otherwise those of the
+/// constraints that have become immediate.
+pub async fn check_deferred(
+    ctx: &mut ExecCtx<'_>,
+    deferred: &DeferredChecks,
+    commits: bool,
+) -> Result<()> {
+    ctx.txn.renew_snapshot()?;
+    for (kept, _) in &deferred.checks {
+        if commits || !deferred.defers(kept) {
+            let mut checks = KeyChecks {
+                key: Arc::clone(&kept.key),
+                event: kept.event,
+                values: kept.values.clone(),
+            };
+            checks.retain_suspects(ctx).await?;
+            checks.check_suspects(ctx).await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,219 @@
+//! INSERT and UPSERT.
+
+use std::collections::HashSet;
+
+use crdb_keys::Key;
+use crdb_sql_catalog::encoding::has_exact_keys;
+use crdb_sql_plan::physical::{
+    ApplyItem, ApplyKind, BlockingFn, Conflict, InsertPlan, Plan, TableRules,
+};
+use crdb_value::{Datum, Result, Row, SqlType};
+
+use super::cascade::relieve_queue;
+use super::conflict::{WrittenKeys, resolve_conflicts};
+use super::policy::{CheckedRow, check_policies};
+use super::rows::{WriteOutcome, complete_row, evaluate_returning, insert_rows};
+use super::unique::{identity, unique_violation};
+use crate::ExecCtx;
+use crate::apply::default_value;
+use crate::build::build;
+
+/// Runs an INSERT or UPSERT.
+pub async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
+    let mut seen = WrittenKeys::of_earlier_parts(ctx, plan).await?;
+    if can_stream(plan) {
+        return insert_streaming(ctx, plan, seen).await;
+    }
+    let input = ctx.run_query(&plan.query).await?;
+    let autocommit = ctx.txn.autocommit;
+    insert_input(ctx, plan, input, autocommit, &mut seen).await
+}
+
+/// Whether rows can be inserted while the source query runs, which is safe if it does not read the
+/// target table.
+fn can_stream(plan: &InsertPlan) -> bool {
+    fn avoids_table(plan: &Plan, table: u64) -> bool {
+        match plan {
+            Plan::Scan(scan) => scan.table.id != table,
+            Plan::Values(_) | Plan::Virtual(_) | Plan::WorkTable(_) => true,
+            Plan::Recursive(it) => avoids_table(&it.first, table) && avoids_table(&it.step, table),
+            Plan::Filter { input, .. }
+            | Plan::Project { input, .. }
+            | Plan::ProjectSet { input, .. }
+            | Plan::Expand { input, .. }
+            | Plan::Barrier(input)
+            | Plan::Ordinality(input)
+            | Plan::Aggregate { input, .. }
+            | Plan::Distinct { input, .. }
+            | Plan::Sort { input, .. }
+            | Plan::Enclosing { input, .. }
+            | Plan::Window { input, .. }
+            | Plan::Limit { input, .. } => avoids_table(input, table),
+            Plan::Join(join) => {
+                join.subquery_filter.is_none()
+                    && avoids_table(&join.left, table)
+                    && avoids_table(&join.right, table)
+            }
+            Plan::LateralJoin(join) => {
+                avoids_table(&join.left, table) && avoids_table(&join.right, table)
+            }
+            Plan::SetOp { left, right, .. } => {
+                avoids_table(left, table) && avoids_table(right, table)
+            }
+            Plan::Apply { input, items } => {
+                let avoids = |item: &ApplyItem| {
+                    matches!(item.kind, ApplyKind::Call(BlockingFn::NextValue))
+                        || item.plan().is_some_and(|plan| avoids_table(plan, table))
+                };
+                avoids_table(input, table) && items.iter().all(avoids)
+            }
+            Plan::Shared { plan, .. } => avoids_table(plan, table),
+            Plan::Show(_) => false,
+        }
+    }
+    !matches!(plan.query.root, Plan::Values(_)) && avoids_table(&plan.query.root, plan.table.id)
+}
+
+/// Inserts the rows of a query batch by batch, without buffering them all.
+///
+/// Their keys are checked for existence unless the commit can do that. It can for an autocommit
+/// statement, if the rows are few enough to keep until then, or if the key alone is enough for the
+/// duplicate key error.
+async fn insert_streaming(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    mut seen: WrittenKeys,
+) -> Result<WriteOutcome> {
+    ctx.run_slots(&plan.query).await?;
+    let mut query = build(&plan.query.root);
+    let first = query.next(ctx).await?.unwrap_or_default();
+    let mut batch = query.next(ctx).await?;
+    let few = batch.is_none();
+    ctx.inserts_unchecked = ctx.txn.autocommit
+        && !few
+        && !plan.table.has_listed_prefixes()
+        && matches!(plan.conflict, Conflict::Fail)
+        && !has_generated_key(plan)
+        && has_exact_keys(&plan.table);
+    let autocommit = ctx.txn.autocommit && few || ctx.inserts_unchecked;
+    let mut outcome = insert_input(ctx, plan, first, autocommit, &mut seen).await?;
+    while let Some(input) = batch {
+        let WriteOutcome { count, rows, .. } =
+            insert_input(ctx, plan, input, autocommit, &mut seen).await?;
+        outcome.count += count;
+        outcome.rows.extend(rows);
+        // The commit cannot report a checked or generated key as a duplicate, and any other key can
+        // be decoded for the error.
+        outcome.unchecked.clear();
+        relieve_queue(ctx, &plan.rules, false).await?;
+        batch = query.next(ctx).await?;
+    }
+    Ok(outcome)
+}
+
+/// Builds full table rows and their keys from the rows of the source query.
+async fn new_rows(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    input: Vec<Row>,
+) -> Result<Vec<(Key, Row)>> {
+    let table = &plan.table;
+    let mut rows = Vec::with_capacity(input.len());
+    let in_place = plan.sources.iter().enumerate().all(|(at, from)| *from == Some(at));
+    let calls = plan.defaults.iter().flatten().flat_map(|default| &default.calls);
+    ctx.reserve_values(calls.filter_map(ApplyItem::drawn_sequence).collect(), input.len()).await?;
+    for mut source in input {
+        ctx.yield_budget.spend().await?;
+        let mut row = if in_place {
+            source
+        } else {
+            let mut row = Vec::with_capacity(table.columns.len());
+            for (from, default) in plan.sources.iter().zip(&plan.defaults) {
+                row.push(match (from, default) {
+                    (Some(at), _) => source.get_mut(*at).map(std::mem::take).unwrap_or_default(),
+                    (None, Some(default)) => default_value(ctx, default, build).await?,
+                    (None, None) => Datum::Null,
+                });
+            }
+            row
+        };
+        complete_row(ctx, &plan.rules.target, &mut row)?;
+        if !plan.new_checks.is_empty() {
+            Box::pin(check_policies(ctx, table, &plan.new_checks, (CheckedRow::New, &row))).await?;
+        }
+        let key = ctx.row_key(table, &row)?;
+        rows.push((key, row));
+    }
+    Ok(rows)
+}
+
+/// Inserts one batch of rows. With `autocommit`, the commit detects duplicate keys. `seen` has the
+/// keys of the statement's earlier rows, which must not repeat.
+async fn insert_input(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    input: Vec<Row>,
+    autocommit: bool,
+    seen: &mut WrittenKeys,
+) -> Result<WriteOutcome> {
+    let table = &plan.table;
+    let rows = new_rows(ctx, plan, input).await?;
+    let generated = has_generated_key(plan);
+    // The commit checks only the keys that are written, not those in other partitions.
+    let autocommit = autocommit && !table.has_listed_prefixes();
+    let check_absent = !autocommit && !generated;
+    // The rows for which only the commit can detect a duplicate key.
+    let mut unchecked = Vec::new();
+    let mut proven = Vec::new();
+    let rules = &plan.rules.target;
+    match &plan.conflict {
+        Conflict::Fail => unchecked = insert_new(ctx, rules, rows, check_absent).await?,
+        // If a generated key ever collides, the existing row must not be overwritten.
+        Conflict::Upsert { .. } if generated => {
+            unchecked = insert_new(ctx, rules, rows, check_absent).await?
+        }
+        _ => proven = Box::pin(resolve_conflicts(ctx, plan, rows, seen)).await?,
+    }
+    let written = if proven.is_empty() { &unchecked } else { &proven };
+    let count = written.len();
+    let rows = evaluate_returning(ctx, written, plan.returning.as_deref()).await?;
+    Ok(WriteOutcome { count, rows, unchecked })
+}
+
+/// Whether a key column gets a freshly generated unique value, so that the key cannot exist yet.
+fn has_generated_key(plan: &InsertPlan) -> bool {
+    let generated = |column: usize| {
+        let exact = plan.table.columns.get(column).filter(|c| keeps_ids_distinct(c.spec.ty));
+        let default = exact.and_then(|c| c.default.as_deref());
+        matches!(default, Some("unique_rowid()" | "gen_random_uuid()"))
+            && plan.sources.get(column).is_none_or(Option::is_none)
+    };
+    plan.table.declared_key().iter().any(|k| generated(k.column))
+}
+
+/// Whether a type stores a generated id without rounding or truncating it.
+fn keeps_ids_distinct(ty: SqlType) -> bool {
+    use SqlType as S;
+    matches!(ty, S::Int8 | S::Numeric | S::Uuid) || ty.is_string() && ty != S::QChar
+}
+
+async fn insert_new(
+    ctx: &mut ExecCtx<'_>,
+    rules: &TableRules,
+    rows: Vec<(Key, Row)>,
+    check_absent: bool,
+) -> Result<Vec<Row>> {
+    let table = &rules.table;
+    if rows.len() > 1 {
+        let mut seen: HashSet<Key> = HashSet::with_capacity(rows.len());
+        for (key, row) in &rows {
+            ctx.yield_budget.spend().await?;
+            if !seen.insert(identity(table, key, row)) {
+                return Err(unique_violation(ctx, table, row));
+            }
+        }
+    }
+    let (keys, rows): (Vec<Key>, Vec<Row>) = rows.into_iter().unzip();
+    insert_rows(ctx, rules, keys, &rows, check_absent).await?;
+    Ok(rows)
+}

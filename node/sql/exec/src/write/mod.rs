@@ -1,0 +1,44 @@
+//! INSERT, UPSERT, UPDATE and DELETE, which turn rows into writes in the transaction's buffer.
+//!
+//! A new key is checked by a locking read that also locks an absent key, so a duplicate fails the
+//! statement at once. The write itself always requires the key to be absent, which lets three cases
+//! skip the read:
+//! - an autocommit statement, whose commit reports the duplicate;
+//! - a large insert in a transaction that already has intents, which is flushed at once;
+//! - a key with a freshly generated unique value.
+//!
+//! The first two do not apply to implicitly partitioned tables; see `unique`.
+//!
+//! Each batch of changed rows also updates the secondary indexes (`entries`), and queues the checks
+//! and actions of foreign keys (`foreign_key`, `cascade`).
+//!
+//! Each row's key is encoded once and passed along with the row. If a statement's query cannot see
+//! the statement's own writes, rows are written as they are read. Otherwise all rows are first
+//! buffered in the statement's memory. With several writes in one statement, see `staged`.
+
+mod backfill;
+mod cascade;
+mod change;
+mod computed;
+mod conflict;
+mod entries;
+mod foreign_key;
+mod insert;
+mod policy;
+mod problem;
+mod rows;
+mod staged;
+mod unique;
+mod verify;
+mod writer;
+
+pub use backfill::{backfill_indexes, validate_rows};
+pub use cascade::finish_statement;
+pub use change::{run_delete, run_update};
+pub use computed::fill_rows;
+pub use foreign_key::check_deferred;
+pub use insert::run_insert;
+pub use problem::{Problem, ProblemKind};
+pub use rows::{WriteOutcome, commit_statement};
+pub use staged::run_staged;
+pub use verify::Verifier;

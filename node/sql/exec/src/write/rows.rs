@@ -1,0 +1,245 @@
+//! The steps that all writing statements share: assignments, constraint checks, inserting new keys,
+//! RETURNING and the commit.
+
+use crdb_keys::Key;
+use crdb_sql_catalog::TableDesc;
+use crdb_sql_catalog::encoding::{
+    checked_row_key, decode_row_key, encode_row_key, format_implicit_key,
+};
+use crdb_sql_expr::Expr;
+use crdb_sql_plan::physical::{AlterationRules, RowConversion, TableRules};
+use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
+
+use super::computed::compute_columns;
+use super::entries::RowChange;
+use super::unique::{self, unique_violation};
+use super::writer::{RowWriter, write_dependents};
+use crate::ExecCtx;
+use crate::staged_writes::StagedChange;
+use crate::txn::NewKeys;
+
+/// The result of a writing statement.
+#[derive(Default)]
+pub struct WriteOutcome {
+    /// Rows written.
+    pub count: usize,
+    /// Rows of RETURNING.
+    pub rows: Vec<Row>,
+    /// Inserted rows whose keys were not checked, kept for the duplicate key error.
+    pub unchecked: Vec<Row>,
+}
+
+/// Commits the transaction of an autocommit statement. `unchecked` are the rows of `table` for
+/// which the commit may report a duplicate key.
+pub async fn commit_statement(
+    ctx: &mut ExecCtx<'_>,
+    table: Option<&TableDesc>,
+    unchecked: &[Row],
+) -> Result<()> {
+    match (ctx.txn.commit(ctx.write_flag, ctx.cancel).await?, table) {
+        (NewKeys::Exists(key), Some(table)) => {
+            Err(duplicate_key_error(ctx, table, unchecked, &key))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the error for an inserted key that turned out to exist.
+fn duplicate_key_error(ctx: &ExecCtx<'_>, table: &TableDesc, rows: &[Row], key: &Key) -> SqlError {
+    if let Some(row) = rows.iter().find(|row| encode_row_key(table, row) == *key) {
+        return unique_violation(ctx, table, row);
+    }
+    match decode_row_key(table, key) {
+        Ok(row) if ctx.inserts_unchecked => unique_violation(ctx, table, &row),
+        // The key was absent when it was locked, so this is a conflict with another transaction.
+        _ => SqlError::retry(Retry::Conflict, crdb_kv::RetryCause::Serializable.to_string()),
+    }
+}
+
+/// Inserts rows with their index entries. If `check_absent` is set, first checks that their keys do
+/// not exist.
+pub(super) async fn insert_rows(
+    ctx: &mut ExecCtx<'_>,
+    rules: &TableRules,
+    keys: Vec<Key>,
+    rows: &[Row],
+    check_absent: bool,
+) -> Result<()> {
+    if ctx.staged.is_some() {
+        for (key, row) in keys.into_iter().zip(rows) {
+            ctx.stage(key, StagedChange::Insert(row.clone())).await?;
+        }
+        return Ok(());
+    }
+    let table = &rules.table;
+    let sends = check_absent && prefers_flush(ctx, table, rows.len())?;
+    let is_checked = check_absent && !sends;
+    if is_checked {
+        unique::check_absent(ctx, table, &keys, rows).await?;
+    }
+    if rules.has_dependents() {
+        let changes: Vec<_> =
+            rows.iter().map(|row| RowChange { old: None, new: Some(row) }).collect();
+        if let Err(error) = write_dependents(ctx, rules, &changes).await {
+            if let Some(key) = ctx.txn.duplicate.take() {
+                return Err(duplicate_key_error(ctx, table, rows, &key));
+            }
+            // A duplicate primary key is reported first, as in PostgreSQL.
+            if error.code == SqlState::UNIQUE_VIOLATION && !is_checked {
+                unique::check_absent(ctx, table, &keys, rows).await?;
+            }
+            return Err(error);
+        }
+    }
+    write_new_rows(ctx, table, keys, rows, sends).await
+}
+
+/// Whether new keys are better checked by flushing them than by reading them. The commit of a large
+/// transaction would have to revalidate the reads among its own intents.
+pub(super) fn prefers_flush(ctx: &mut ExecCtx<'_>, table: &TableDesc, rows: usize) -> Result<bool> {
+    Ok(rows >= ctx.limits.unchecked_insert_rows
+        && !table.has_listed_prefixes()
+        && ctx.txn.has_intents()?)
+}
+
+/// Writes rows to keys of the primary index that must not exist. With `sends`, flushes them.
+pub(super) async fn write_new_rows(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    keys: Vec<Key>,
+    rows: &[Row],
+    sends: bool,
+) -> Result<()> {
+    for (row, key) in rows.iter().zip(keys) {
+        ctx.yield_budget.spend().await?;
+        if let NewKeys::Exists(key) = RowWriter(table).insert(ctx, key, row).await? {
+            return Err(duplicate_key_error(ctx, table, rows, &key));
+        }
+    }
+    if sends && let NewKeys::Exists(key) = ctx.txn.flush().await? {
+        return Err(duplicate_key_error(ctx, table, rows, &key));
+    }
+    Ok(())
+}
+
+impl ExecCtx<'_> {
+    /// Encodes the key of a row to be written, and checks that a partition accepts the row.
+    pub(super) fn row_key(&self, table: &TableDesc, row: &[Datum]) -> Result<Key> {
+        if !table.accepts(row) {
+            let message = format!("no partition of relation \"{}\" found for row", table.name);
+            let values = format_implicit_key(table, row, &self.info.env.format);
+            return Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
+                .with_detail(format!("Partition key of the failing row contains {values}."))
+                .with_hint("Add the value to a partition with ALTER TABLE ... PARTITION BY.")
+                .with_table(&table.name));
+        }
+        checked_row_key(self.limits, table, row, &self.info.env.format)
+    }
+}
+
+fn display_value(ctx: &ExecCtx<'_>, value: &Datum, ty: crdb_value::SqlType) -> String {
+    if value.is_null() { "null".to_owned() } else { value.to_text(ty, &ctx.info.env.format) }
+}
+
+fn failing_row(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> String {
+    let visible = table.columns.iter().zip(row).filter(|(c, _)| !c.hidden);
+    let values: Vec<String> = visible.map(|(c, v)| display_value(ctx, v, c.spec.ty)).collect();
+    format!("Failing row contains ({}).", values.join(", "))
+}
+
+fn check_not_null(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> Result<()> {
+    let Some((column, _)) =
+        table.columns.iter().zip(row).find(|(it, value)| value.is_null() && !it.nullable)
+    else {
+        return Ok(());
+    };
+    let message = format!("null value in column \"{}\" violates not-null constraint", column.name);
+    Err(SqlError::new(SqlState::NOT_NULL_VIOLATION, message)
+        .with_detail(failing_row(ctx, table, row))
+        .with_table(&table.name)
+        .with_column(&column.name))
+}
+
+fn check_constraints(
+    ctx: &ExecCtx<'_>,
+    table: &TableDesc,
+    checks: &[(String, Expr)],
+    row: &[Datum],
+) -> Result<()> {
+    check_not_null(ctx, table, row)?;
+    for (name, condition) in checks {
+        if condition.eval(&ctx.eval(), row)?.as_bool() == Some(false) {
+            let message = format!(
+                "new row for relation \"{}\" violates check constraint \"{name}\"",
+                table.name
+            );
+            return Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
+                .with_detail(failing_row(ctx, table, row))
+                .with_table(&table.name)
+                .with_constraint(name));
+        }
+    }
+    Ok(())
+}
+
+/// Computes the generated columns of a row to be written, and checks its NOT NULL and CHECK
+/// constraints.
+pub(super) fn complete_row(ctx: &ExecCtx<'_>, rules: &TableRules, row: &mut Row) -> Result<()> {
+    compute_columns(ctx, rules, row)?;
+    check_constraints(ctx, &rules.table, &rules.checks, row)?;
+    let conversion = rules.alteration.as_ref().and_then(|it| it.conversion.as_deref());
+    let converted = RowConversion::apply_if(conversion, row).map_err(|error| {
+        // The error may quote a value that the statement has not written.
+        if ctx.info.env.rights.may_read(rules.table.id) {
+            return error;
+        }
+        let name = &rules.table.name;
+        let message = format!("the row cannot be converted for the running ALTER TABLE \"{name}\"");
+        SqlError::new(error.code, message).with_table(name)
+    })?;
+    if let Some(AlterationRules { target: Some(target), checks, .. }) = rules.alteration.as_deref()
+    {
+        check_constraints(ctx, target, checks, &converted)?;
+    }
+    if let Some(layout) = &rules.second_layout {
+        check_not_null(ctx, layout, &converted)?;
+        ctx.row_key(layout, &converted)?;
+    }
+    Ok(())
+}
+
+/// Returns a copy of `old` with the assignments of a SET clause applied.
+pub(super) fn apply_assignments(
+    ctx: &ExecCtx<'_>,
+    rules: &TableRules,
+    sets: &[(usize, Expr)],
+    old: &[Datum],
+    input: &[Datum],
+) -> Result<Row> {
+    let mut new = old.to_vec();
+    for (column, e) in sets {
+        let value = e.eval(&ctx.eval(), input)?;
+        if let Some(slot) = new.get_mut(*column) {
+            *slot = value;
+        }
+    }
+    complete_row(ctx, rules, &mut new)?;
+    Ok(new)
+}
+
+pub(super) async fn evaluate_returning(
+    ctx: &mut ExecCtx<'_>,
+    rows: &[Row],
+    returning: Option<&[Expr]>,
+) -> Result<Vec<Row>> {
+    let Some(exprs) = returning else { return Ok(Vec::new()) };
+    let mut out = Vec::with_capacity(rows.len());
+    for row in rows {
+        ctx.yield_budget.spend().await?;
+        let eval = ctx.eval();
+        let row: Row = exprs.iter().map(|e| e.eval(&eval, row)).collect::<Result<_>>()?;
+        ctx.hold_row(&row)?;
+        out.push(row);
+    }
+    Ok(out)
+}

@@ -1,0 +1,69 @@
+//! The inputs of an expression other than its row: parameters, outer rows and subquery results.
+
+use std::sync::Arc;
+
+use crdb_value::{Datum, Result, Row, RowSet, SqlError};
+
+use super::Env;
+
+/// The result of an uncorrelated subquery, which ran before the main query.
+#[derive(Clone, Debug)]
+pub enum SlotValue {
+    /// A single value.
+    Value(Datum),
+    /// The rows for IN, ANY or ALL.
+    Rows(Arc<SlotRows>),
+    /// An evaluation error, which is raised only if the result is read.
+    Failed(SqlError),
+}
+
+/// The rows of a subquery for membership tests.
+#[derive(Debug, Default)]
+pub struct SlotRows {
+    pub rows: Vec<Row>,
+    /// The rows that contain no NULL, hashed.
+    pub set: RowSet,
+    /// Whether any row contains a NULL.
+    pub(crate) has_null: bool,
+}
+
+impl SlotRows {
+    pub fn with_capacity(rows: usize) -> Self {
+        Self {
+            rows: Vec::with_capacity(rows),
+            set: RowSet::with_capacity_and_hasher(rows, Default::default()),
+            has_null: false,
+        }
+    }
+
+    pub fn push(&mut self, row: Row) {
+        if row.iter().any(Datum::is_null) {
+            self.has_null = true;
+        } else {
+            self.set.insert(row.clone());
+        }
+        self.rows.push(row);
+    }
+}
+
+/// The inputs of an expression other than its row.
+pub struct EvalCtx<'a> {
+    pub env: &'a Env,
+    /// The values of `$1`, `$2`, ...
+    pub params: &'a [Datum],
+    /// The current rows of the outer queries, the nearest last.
+    pub outer: &'a [Row],
+    /// The results of uncorrelated subqueries.
+    pub slots: &'a [SlotValue],
+}
+
+impl EvalCtx<'_> {
+    /// Returns the rows of an uncorrelated subquery.
+    pub fn slot_rows(&self, slot: usize) -> Result<&Arc<SlotRows>> {
+        match self.slots.get(slot) {
+            Some(SlotValue::Rows(rows)) => Ok(rows),
+            Some(SlotValue::Failed(error)) => Err(error.clone()),
+            _ => Err(SqlError::internal("a subquery's rows were read before it ran")),
+        }
+    }
+}

@@ -1,0 +1,318 @@
+//! Evaluation of scalar expressions.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use crdb_value::{Datum, Record, Result, SqlError, SqlState, cast};
+
+use super::{CmpOp, EvalCtx, Expr, SlotRows, SlotValue};
+
+/// Fails if the operands together exceed the size limit.
+fn check_size<'d>(ctx: &EvalCtx<'_>, operands: impl IntoIterator<Item = &'d Datum>) -> Result<()> {
+    let max = ctx.env.node.limits.operand_bytes;
+    let mut bytes = 0usize;
+    for operand in operands {
+        bytes = bytes.saturating_add(operand.memory());
+    }
+    if bytes <= max {
+        return Ok(());
+    }
+    Err(SqlError::new(
+        SqlState::PROGRAM_LIMIT,
+        format!("the operands of an expression exceed the limit of {max} bytes"),
+    ))
+}
+
+fn checked_record(ctx: &EvalCtx<'_>, record: Record) -> Result<Datum> {
+    check_size(ctx, &record.values)?;
+    let max = ctx.env.node.limits.record_depth;
+    if record.depth() > max {
+        return Err(SqlError::new(
+            SqlState::PROGRAM_LIMIT,
+            format!("records are nested more than {max} deep"),
+        ));
+    }
+    Ok(Datum::Record(Arc::new(record)))
+}
+
+fn member<'a>(whole: &'a Datum, index: &Datum) -> Option<&'a Datum> {
+    let Datum::Int(index) = index else { return None };
+    let at = usize::try_from(*index).ok()?.checked_sub(1)?;
+    match whole {
+        Datum::Array(array) => array.items.get(at),
+        Datum::Record(record) => record.values.get(at),
+        _ => None,
+    }
+}
+
+#[cold]
+fn missing_input_error(what: &str) -> SqlError {
+    SqlError::internal(format!("an expression refers to a missing {what}"))
+}
+
+/// Converts a three-valued boolean to a datum.
+fn bool_to_datum(value: Option<bool>) -> Datum {
+    value.map_or(Datum::Null, Datum::Bool)
+}
+
+/// Compares two rows in three-valued logic. `None` means unknown.
+pub(crate) fn compare_rows(op: CmpOp, left: &[Datum], right: &[Datum]) -> Option<bool> {
+    let mut unknown = false;
+    for (l, r) in left.iter().zip(right) {
+        if l.is_null() || r.is_null() {
+            if !matches!(op, CmpOp::Eq | CmpOp::NotEq) {
+                return None;
+            }
+            unknown = true;
+            continue;
+        }
+        match l.cmp(r) {
+            Ordering::Equal => {}
+            // One differing column decides `=` and `<>`, regardless of NULLs.
+            order => return Some(op.is_satisfied_by(order)),
+        }
+    }
+    if unknown { None } else { Some(op.is_satisfied_by(Ordering::Equal)) }
+}
+
+impl Expr {
+    /// Evaluates the expression for an input row.
+    #[inline]
+    pub fn eval(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
+        self.eval_ref(ctx, row).map(Cow::into_owned)
+    }
+
+    /// Evaluates a condition. NULL counts as false.
+    pub fn eval_bool(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<bool> {
+        Ok(self.eval_ref(ctx, row)?.as_bool() == Some(true))
+    }
+
+    /// Evaluates the expression, and borrows constants, columns and parameters instead of cloning
+    /// them.
+    #[inline]
+    pub fn eval_ref<'r>(
+        &'r self,
+        ctx: &'r EvalCtx<'_>,
+        row: &'r [Datum],
+    ) -> Result<Cow<'r, Datum>> {
+        // Fast path: most operands are constants or columns.
+        match self {
+            Self::Const(value) => Ok(Cow::Borrowed(value)),
+            Self::Column(i) => {
+                row.get(*i).map(Cow::Borrowed).ok_or_else(|| missing_input_error("column"))
+            }
+            _ => self.eval_ref_slow(ctx, row),
+        }
+    }
+
+    fn eval_ref_slow<'r>(&self, ctx: &'r EvalCtx<'_>, row: &[Datum]) -> Result<Cow<'r, Datum>> {
+        Ok(match self {
+            Self::Param(i) => {
+                Cow::Borrowed(ctx.params.get(*i).ok_or_else(|| missing_input_error("parameter"))?)
+            }
+            Self::Outer { level, column } => {
+                let at = ctx
+                    .outer
+                    .len()
+                    .checked_sub(*level)
+                    .ok_or_else(|| missing_input_error("outer row"))?;
+                let value = ctx.outer.get(at).and_then(|row| row.get(*column));
+                Cow::Borrowed(value.ok_or_else(|| missing_input_error("outer column"))?)
+            }
+            Self::Slot(i) => match ctx.slots.get(*i) {
+                Some(SlotValue::Value(value)) => Cow::Borrowed(value),
+                Some(SlotValue::Failed(error)) => return Err(error.clone()),
+                _ => return Err(missing_input_error("subquery result")),
+            },
+            _ => Cow::Owned(crdb_value::stack::maybe_grow(|| self.eval_owned(ctx, row))?),
+        })
+    }
+
+    fn eval_owned(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
+        Ok(match self {
+            Self::Compare(op, left, right) => {
+                let (l, r) = (left.eval_ref(ctx, row)?, right.eval_ref(ctx, row)?);
+                if l.is_null() || r.is_null() {
+                    return Ok(Datum::Null);
+                }
+                Datum::Bool(op.is_satisfied_by(l.as_ref().cmp(r.as_ref())))
+            }
+            Self::Binary(op, left, right) => {
+                let (l, r) = (left.eval_ref(ctx, row)?, right.eval_ref(ctx, row)?);
+                if l.is_null() || r.is_null() {
+                    return Ok(Datum::Null);
+                }
+                check_size(ctx, [l.as_ref(), r.as_ref()])?;
+                (op.f)(ctx, &l, &r)?
+            }
+            Self::And(left, right) => match left.eval_ref(ctx, row)?.as_bool() {
+                Some(false) => Datum::Bool(false),
+                l => match (l, right.eval_ref(ctx, row)?.as_bool()) {
+                    (_, Some(false)) => Datum::Bool(false),
+                    (Some(true), Some(true)) => Datum::Bool(true),
+                    _ => Datum::Null,
+                },
+            },
+            Self::Or(left, right) => match left.eval_ref(ctx, row)?.as_bool() {
+                Some(true) => Datum::Bool(true),
+                l => match (l, right.eval_ref(ctx, row)?.as_bool()) {
+                    (_, Some(true)) => Datum::Bool(true),
+                    (Some(false), Some(false)) => Datum::Bool(false),
+                    _ => Datum::Null,
+                },
+            },
+            Self::Not(expr) => bool_to_datum(expr.eval_ref(ctx, row)?.as_bool().map(|b| !b)),
+            Self::IsNull(expr, negated) => {
+                Datum::Bool(match expr.eval_ref(ctx, row)?.as_ref() {
+                    // Both tests apply to all fields, so a record can fail IS NULL and IS NOT NULL.
+                    Datum::Record(record) => {
+                        record.values.iter().all(|it| it.is_null() != *negated)
+                    }
+                    value => value.is_null() != *negated,
+                })
+            }
+            Self::IsBool { expr, value, negated } => {
+                Datum::Bool((expr.eval_ref(ctx, row)?.as_bool() == Some(*value)) != *negated)
+            }
+            Self::Distinct { left, right, negated } => {
+                let (l, r) = (left.eval_ref(ctx, row)?, right.eval_ref(ctx, row)?);
+                Datum::Bool((l != r) != *negated)
+            }
+            Self::Call(..) => self.call(ctx, row)?,
+            Self::Case { branches, otherwise } => {
+                for (when, then) in branches {
+                    if when.eval_bool(ctx, row)? {
+                        return then.eval(ctx, row);
+                    }
+                }
+                otherwise.eval(ctx, row)?
+            }
+            Self::Coalesce(items) => {
+                for item in items {
+                    let value = item.eval_ref(ctx, row)?;
+                    if !value.is_null() {
+                        return Ok(value.into_owned());
+                    }
+                }
+                Datum::Null
+            }
+            Self::Cast { expr, from, to, explicit } => {
+                let value = expr.eval_ref(ctx, row)?;
+                let value = cast::cast(&value, *from, to.ty, &ctx.env.format)?;
+                cast::apply_typmod(value, *to, *explicit)?
+            }
+            Self::Array { elem, items } => {
+                let items: Vec<Datum> =
+                    items.iter().map(|i| i.eval(ctx, row)).collect::<Result<_>>()?;
+                check_size(ctx, &items)?;
+                Datum::array(*elem, items)
+            }
+            _ => return self.eval_uncommon(ctx, row),
+        })
+    }
+
+    fn eval_uncommon(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
+        Ok(match self {
+            Self::InList { expr, list, negated } => {
+                let value = expr.eval_ref(ctx, row)?;
+                if value.is_null() {
+                    return Ok(Datum::Null);
+                }
+                let mut unknown = false;
+                for item in list {
+                    let item = item.eval_ref(ctx, row)?;
+                    if item.is_null() {
+                        unknown = true;
+                    } else if *item == *value {
+                        return Ok(Datum::Bool(!*negated));
+                    }
+                }
+                if unknown { Datum::Null } else { Datum::Bool(*negated) }
+            }
+            Self::InSlot { left, slot, op, all } => {
+                let rows = ctx.slot_rows(*slot)?;
+                let left = left.iter().map(|e| e.eval(ctx, row)).collect::<Result<Vec<Datum>>>()?;
+                bool_to_datum(quantified(*op, *all, &left, rows))
+            }
+            Self::Quantified { left, op, array, all } => {
+                let left = left.eval_ref(ctx, row)?;
+                let array = array.eval_ref(ctx, row)?;
+                match array.as_ref() {
+                    Datum::Array(array) => bool_to_datum(any_all(
+                        *all,
+                        array.items.iter().map(|item| {
+                            compare_rows(
+                                *op,
+                                std::slice::from_ref(&*left),
+                                std::slice::from_ref(item),
+                            )
+                        }),
+                    )),
+                    _ => Datum::Null,
+                }
+            }
+            Self::Subscript(whole, index) => {
+                member(whole.eval_ref(ctx, row)?.as_ref(), index.eval_ref(ctx, row)?.as_ref())
+                    .cloned()
+                    .unwrap_or_default()
+            }
+            Self::Record(fields, items) => {
+                let values = items.iter().map(|i| i.eval(ctx, row)).collect::<Result<_>>()?;
+                checked_record(ctx, Record { fields: Arc::clone(fields), values })?
+            }
+
+            _ => return Err(SqlError::internal("this kind of expression cannot be evaluated")),
+        })
+    }
+
+    fn call(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
+        let Self::Call(func, args) = self else {
+            return Err(SqlError::internal("not a call"));
+        };
+        let mut values = Vec::with_capacity(args.len());
+        for arg in args {
+            let value = arg.eval(ctx, row)?;
+            if func.0.strict && value.is_null() {
+                return Ok(Datum::Null);
+            }
+            values.push(value);
+        }
+        check_size(ctx, &values)?;
+        (func.0.f)(ctx, &values)
+    }
+}
+
+/// Returns the error for a set-returning function where a single value is required.
+pub fn srf_not_allowed(place: &str) -> SqlError {
+    let message = format!("set-returning functions are not allowed in {place}");
+    SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+}
+
+/// Combines the comparison results of ANY, or of ALL if `all` is set.
+pub(crate) fn any_all(all: bool, results: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    let mut unknown = false;
+    for result in results {
+        match result {
+            Some(r) if r != all => return Some(!all),
+            Some(_) => {}
+            None => unknown = true,
+        }
+    }
+    if unknown { None } else { Some(all) }
+}
+
+/// Evaluates `left op ANY (rows)`, or ALL if `all` is set.
+pub fn quantified(op: CmpOp, all: bool, left: &[Datum], rows: &SlotRows) -> Option<bool> {
+    let by_hash = !left.iter().any(Datum::is_null)
+        && ((op == CmpOp::Eq && !all) || (op == CmpOp::NotEq && all));
+    if by_hash {
+        if rows.set.contains(left) {
+            return Some(!all);
+        }
+        if !rows.has_null {
+            return Some(all);
+        }
+    }
+    any_all(all, rows.rows.iter().map(|row| compare_rows(op, left, row)))
+}

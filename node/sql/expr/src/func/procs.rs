@@ -1,0 +1,198 @@
+//! The registry of functions: their overloads by name, and their rows in `pg_proc`.
+//!
+//! `pg_proc` and `regproc` know the built-in functions and the types' I/O functions, which drivers
+//! look up by name. The names are PostgreSQL's, but the OIDs are not.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use crdb_value::SqlType;
+
+use super::builtin::{Arg, Builtin, Ret};
+use super::{
+    checks, dump, encodings, generators, json, math, privilege, string, system, time, to_char,
+};
+
+/// The OID of the first I/O function.
+const FIRST_OF_TYPES: u32 = 15_000;
+/// The OID of the first built-in function.
+const FIRST_OF_LIBRARY: u32 = 16_000;
+/// The OIDs of the pseudo-types.
+const ANY: u32 = 2276;
+const ANY_ARRAY: u32 = 2277;
+const ANY_ELEMENT: u32 = 2283;
+const INTERNAL: u32 = 2281;
+const CSTRING: u32 = 2275;
+
+/// One of a type's four I/O functions, in OID order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IoFunction {
+    Input,
+    Output,
+    Receive,
+    Send,
+}
+
+const IO_FUNCTIONS: [(IoFunction, &str); 4] = [
+    (IoFunction::Input, "in"),
+    (IoFunction::Output, "out"),
+    (IoFunction::Receive, "recv"),
+    (IoFunction::Send, "send"),
+];
+
+/// Returns all overloads of all functions.
+fn library() -> impl Iterator<Item = &'static Builtin> {
+    [
+        string::TABLE,
+        math::TABLE,
+        time::TABLE,
+        to_char::TABLE,
+        system::TABLE,
+        json::TABLE,
+        privilege::TABLE,
+        dump::TABLE,
+        encodings::TABLE,
+        generators::TABLE,
+        checks::TABLE,
+    ]
+    .into_iter()
+    .flatten()
+}
+
+pub(super) static BY_NAME: LazyLock<HashMap<&'static str, Vec<&'static Builtin>>> =
+    LazyLock::new(|| {
+        let mut map: HashMap<&'static str, Vec<&'static Builtin>> = HashMap::new();
+        for entry in library() {
+            map.entry(entry.name).or_default().push(entry);
+        }
+        map
+    });
+
+/// Returns the overloads of a function.
+pub(crate) fn candidates(name: &str) -> &'static [&'static Builtin] {
+    BY_NAME.get(name).map_or(&[], Vec::as_slice)
+}
+
+/// One row of `pg_proc`.
+pub struct Proc {
+    pub oid: u32,
+    pub name: String,
+    pub args: Vec<u32>,
+    pub result: u32,
+    pub strict: bool,
+    /// The value of `provolatile`.
+    pub volatility: &'static str,
+    pub variadic: u32,
+}
+
+/// The OID of PostgreSQL's pseudo-type `anyenum`.
+const ANY_ENUM: u32 = 3500;
+
+/// Returns the scalar types, and two types that stand for all arrays and all enums.
+fn types() -> impl Iterator<Item = SqlType> {
+    let any_enum = SqlType::of_enum(ANY_ENUM, "anyenum");
+    SqlType::scalars().iter().copied().chain(SqlType::Text.array_of()).chain([any_enum])
+}
+
+fn io_function_name(ty: SqlType, suffix: &str) -> String {
+    use SqlType as T;
+    let (stem, joint) = match ty {
+        T::Array(_) => ("array", "_"),
+        T::Enum(_) => ("enum", "_"),
+        T::Date | T::Time | T::Timestamp | T::TimestampTz | T::Interval => (ty.pg_name(), "_"),
+        T::Numeric | T::Uuid | T::Jsonb | T::Void => (ty.pg_name(), "_"),
+        _ => (ty.pg_name(), ""),
+    };
+    format!("{stem}{joint}{suffix}")
+}
+
+/// Returns the OID of a type's I/O function.
+pub fn io_function_oid(ty: SqlType, wanted: IoFunction) -> u32 {
+    let same = |other: SqlType| {
+        other == ty
+            || matches!(
+                (other, ty),
+                (SqlType::Array(_), SqlType::Array(_)) | (SqlType::Enum(_), SqlType::Enum(_))
+            )
+    };
+    let number = types().position(same).unwrap_or(0) * IO_FUNCTIONS.len()
+        + IO_FUNCTIONS.iter().position(|(one, _)| *one == wanted).unwrap_or(0);
+    FIRST_OF_TYPES + u32::try_from(number).unwrap_or(0)
+}
+
+/// Returns all rows of `pg_proc`.
+pub fn all() -> impl Iterator<Item = Proc> {
+    let of_types = types().flat_map(|ty| {
+        IO_FUNCTIONS.iter().map(move |(wanted, suffix)| {
+            let (arg, result) = match wanted {
+                IoFunction::Input => (CSTRING, ty.oid()),
+                IoFunction::Output => (ty.oid(), CSTRING),
+                IoFunction::Receive => (INTERNAL, ty.oid()),
+                IoFunction::Send => (ty.oid(), SqlType::Bytea.oid()),
+            };
+            // These also take the type of the elements, or of the record, and its modifier.
+            let is_generic = matches!(ty, SqlType::Array(_) | SqlType::Record)
+                && result == ty.oid()
+                && arg != result;
+            let more = [SqlType::Oid.oid(), SqlType::Int4.oid()].into_iter().filter(|_| is_generic);
+            let args = [arg].into_iter().chain(more).collect();
+            Proc {
+                oid: io_function_oid(ty, *wanted),
+                name: io_function_name(ty, suffix),
+                args,
+                result,
+                strict: true,
+                volatility: "i",
+                variadic: 0,
+            }
+        })
+    });
+    of_types.chain((FIRST_OF_LIBRARY..).zip(library()).map(|(oid, entry)| library_proc(oid, entry)))
+}
+
+fn library_proc(oid: u32, entry: &Builtin) -> Proc {
+    let arg = |arg: &Arg| match arg {
+        Arg::T(ty) => ty.oid(),
+        Arg::Any => ANY,
+        Arg::Elem => ANY_ELEMENT,
+        Arg::Arr => ANY_ARRAY,
+    };
+    let args: Vec<u32> = entry.args.iter().map(arg).collect();
+    Proc {
+        oid,
+        name: entry.name.to_owned(),
+        result: match entry.ret {
+            Ret::T(ty) => ty.oid(),
+            Ret::Elem => ANY_ELEMENT,
+            Ret::Arr => ANY_ARRAY,
+        },
+        strict: entry.strict,
+        volatility: match (entry.volatile, entry.stable) {
+            (true, _) => "v",
+            (_, true) => "s",
+            _ => "i",
+        },
+        variadic: if entry.variadic { args.last().copied().unwrap_or(0) } else { 0 },
+        args,
+    }
+}
+
+/// Returns the OID of the first function with a name.
+pub fn oid_of(name: &str) -> Option<u32> {
+    overloads(name).next().map(|one| one.oid)
+}
+
+/// Lists the functions with a name, which may be qualified.
+pub fn overloads(name: &str) -> impl Iterator<Item = Proc> + use<> {
+    let name = name.trim().to_ascii_lowercase();
+    let name = name.strip_prefix("pg_catalog.").unwrap_or(&name).to_owned();
+    all().filter(move |one| one.name == name)
+}
+
+/// Returns the name of a function, or `-` for OID 0.
+pub fn name_of(oid: u32) -> Option<String> {
+    if oid == 0 {
+        return Some("-".to_owned());
+    }
+    all().find(|one| one.oid == oid).map(|one| one.name)
+}

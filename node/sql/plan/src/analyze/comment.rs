@@ -1,0 +1,156 @@
+//! Resolution of the object of a COMMENT ON.
+
+use crdb_settings::Dialect;
+use crdb_sql_catalog::acl::CREATE;
+use crdb_sql_catalog::comment::TablePart;
+use crdb_sql_catalog::{
+    Access, CatalogData, DatabaseDesc, EnumDesc, ResolvedTable, Rights, SchemaDesc, SequenceDesc,
+    TableDesc, undefined_index, undefined_table,
+};
+use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::CommentObject;
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::context::AnalysisContext;
+use super::enums::{find_enum, undefined_type};
+use super::names::{NamedRelation, column_id, display_name, index_name, lookup_table};
+use super::objects::{resolve_database, resolve_schema};
+
+/// The object of a comment.
+#[derive(Clone, Copy)]
+pub enum Commented<'a> {
+    /// A part of a table or view, with the id that its comment is stored under.
+    Table(&'a TableDesc, TablePart, u32),
+    Sequence(&'a SequenceDesc),
+    Database(&'a DatabaseDesc),
+    /// The initial schema of a database.
+    Public(&'a DatabaseDesc),
+    Schema(&'a SchemaDesc),
+    Type(&'a EnumDesc),
+    Extension(&'a DatabaseDesc, &'a str),
+}
+
+/// Resolves the object of a COMMENT ON, which its owner may change.
+pub fn commented<'a>(
+    info: AnalysisContext<'_>,
+    catalog: &'a CatalogData,
+    rights: &Rights,
+    object: &'a CommentObject,
+) -> Result<Commented<'a>> {
+    let database = |name: &str, access| resolve_database(catalog, name)?.check(rights, access);
+    let relation = |name| relation(info, catalog, rights, name);
+    let table = |name, kind| match relation(name)? {
+        Commented::Table(table, ..) => Ok(table),
+        _ => Err(wrong_kind_error(name, kind)),
+    };
+    Ok(match object {
+        CommentObject::Table(name) | CommentObject::View(name) => {
+            let is_view = matches!(object, CommentObject::View(_));
+            let kind = if is_view { "a view" } else { "a table" };
+            let found = Some(table(name, kind)?).filter(|it| it.is_view() == is_view);
+            Commented::Table(
+                found.ok_or_else(|| wrong_kind_error(name, kind))?,
+                TablePart::Whole,
+                0,
+            )
+        }
+        CommentObject::Sequence(name) => match relation(name)? {
+            found @ Commented::Sequence(_) => found,
+            _ => return Err(wrong_kind_error(name, "a sequence")),
+        },
+        CommentObject::Index(name) => index(info, catalog, rights, name)?,
+        CommentObject::Column { table: name, column } => {
+            let table = table(name, "a table or view")?;
+            let role = format!("of relation \"{}\" ", display_name(name));
+            Commented::Table(table, TablePart::Column, column_id(table, column, &role)?)
+        }
+        CommentObject::Constraint { table: of, name } => constraint(table(of, "a table")?, name)?,
+        CommentObject::Schema(name) => {
+            let schema =
+                resolve_schema(catalog, &info.env.path, name)?.check(rights, Access::Owner)?;
+            catalog
+                .database_by_id(schema.id)
+                .map_or(Commented::Schema(schema), |it| Commented::Public(it))
+        }
+        CommentObject::Type(name) => match find_enum(&info.env.path, catalog, name) {
+            Err(error) if error.code == SqlState::WRONG_OBJECT_TYPE => {
+                return Err(SqlError::unsupported("COMMENT ON a built-in type"));
+            }
+            found => {
+                let found = found?.ok_or_else(|| undefined_type(name))?;
+                Commented::Type(found.check(rights, Access::Owner)?)
+            }
+        },
+        CommentObject::Database(name) => {
+            Commented::Database(database(name.as_str(), Access::Owner)?)
+        }
+        CommentObject::Extension(name) => {
+            // Whoever can restore a dump's CREATE EXTENSION can restore its comment.
+            let database = database(&info.env.database, Access::Privilege(CREATE))?;
+            Commented::Extension(database, &database.extension(name.as_str())?.name)
+        }
+    })
+}
+
+fn wrong_kind_error(name: &ast::ObjectName, kind: &str) -> SqlError {
+    SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not {kind}", name.last().value))
+}
+
+/// Resolves a table, view or sequence.
+fn relation<'a>(
+    info: AnalysisContext<'_>,
+    catalog: &'a CatalogData,
+    rights: &Rights,
+    name: &ast::ObjectName,
+) -> Result<Commented<'a>> {
+    Ok(match lookup_table(info, catalog, name)? {
+        NamedRelation::Table(it, _) => {
+            Commented::Table(it.check(rights, Access::Owner)?, TablePart::Whole, 0)
+        }
+        NamedRelation::Sequence(it) => Commented::Sequence(it.check(rights, Access::Owner)?),
+        _ => return Err(SqlError::unsupported("COMMENT ON a system catalog")),
+    })
+}
+
+fn index<'a>(
+    info: AnalysisContext<'_>,
+    catalog: &'a CatalogData,
+    rights: &Rights,
+    written: &ast::TableOrIndex,
+) -> Result<Commented<'a>> {
+    let name = written.index.as_ref().unwrap_or(written.table.last()).as_str();
+    let named = relation(info, catalog, rights, &written.table);
+    let tables: Vec<&TableDesc> = match (named, &written.index) {
+        (Ok(Commented::Table(table, ..)), Some(_)) => vec![table],
+        (Err(error), Some(_)) => return Err(error),
+        (Ok(_), _) => return Err(wrong_kind_error(&written.table, "an index")),
+        (Err(_), None) => {
+            let schema = index_name(info, catalog, &written.table)?.schema;
+            let tables = catalog.tables_with_index(schema, name).map(ResolvedTable::of);
+            tables.map(|it| Ok(&**it.check(rights, Access::Owner)?)).collect::<Result<_>>()?
+        }
+    };
+    let mut found = tables.into_iter().filter_map(|table| {
+        let index = table.shown_indexes(Dialect::PostgreSql).find(|it| it.name == name)?;
+        Some(Commented::Table(table, TablePart::Index, index.oid))
+    });
+    match (found.next(), found.next()) {
+        (Some(index), None) => Ok(index),
+        (None, _) if written.index.is_some() => Err(undefined_index(name)),
+        (None, _) => Err(undefined_table(&display_name(&written.table))),
+        _ => {
+            let message = format!("index name \"{name}\" is ambiguous");
+            Err(SqlError::new(SqlState::AMBIGUOUS_PARAMETER, message)
+                .with_hint("Name its table too, as in table@index."))
+        }
+    }
+}
+
+fn constraint<'a>(table: &'a TableDesc, name: &ast::Ident) -> Result<Commented<'a>> {
+    let found = table.shown_constraints(Dialect::PostgreSql).find(|it| it.name() == name.value);
+    found.map(|it| Commented::Table(table, TablePart::Constraint, it.oid())).ok_or_else(|| {
+        let (name, table) = (&name.value, &table.name);
+        let message = format!("constraint \"{name}\" for table \"{table}\" does not exist");
+        SqlError::new(SqlState::UNDEFINED_OBJECT, message)
+    })
+}

@@ -1,0 +1,260 @@
+//! Analysis of arrays, vectors and records.
+//!
+//! The type `record` does not name a value's fields. As in PostgreSQL, its type modifier does: it
+//! is an index into the analyzer's list of record types, and travels with the column.
+
+use std::sync::Arc;
+
+use crdb_sql_catalog::is_unused_alias;
+use crdb_sql_expr::FuncRef;
+use crdb_sql_expr::func::{Builtin, array_at, int_at, str_at};
+use crdb_sqlfront::ast::{self, ALL_FIELDS};
+use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
+
+use super::Analyzer;
+use super::raw::{Raw, Typed};
+use super::scope::{Clause, Scope, qualifier_matches};
+use super::types::common_type;
+
+/// `array[from:to]`, with inclusive bounds.
+static SLICE: Builtin = Builtin::new("[:]", &[], SqlType::Unknown, |_, args| {
+    let Some(array) = array_at(args, 0) else { return Ok(Datum::Null) };
+    let bound = |at| usize::try_from(int_at(args, at)).unwrap_or(0);
+    let items = array.items.iter().take(bound(2)).skip(bound(1).saturating_sub(1));
+    Ok(Datum::array(array.elem, items.cloned().collect()))
+});
+
+/// `name[index]`, which counts bytes from 0. A byte that is not a character reads as empty.
+static NAME_BYTE: Builtin = Builtin::new("[]", &[], SqlType::QChar, |_, args| {
+    let at = usize::try_from(int_at(args, 1)).ok().filter(|at| *at < 64);
+    Ok(at.map_or(Datum::Null, |at| Datum::text(str_at(args, 0).get(at..=at).unwrap_or_default())))
+});
+
+pub(super) fn integer(value: i64) -> Typed {
+    Typed::new(Raw::Const(Datum::Int(value)), SqlType::Int8)
+}
+
+impl Analyzer<'_> {
+    pub(super) fn array(&mut self, items: Vec<Typed>, pos: ast::Pos) -> Result<Typed> {
+        let types: Vec<SqlType> = items.iter().map(Typed::ty).collect();
+        let elem = common_type("ARRAY", &types)?;
+        let array = elem.array_of().ok_or_else(|| {
+            SqlError::unsupported("multi-dimensional arrays").with_position(pos.0)
+        })?;
+        let items =
+            items.into_iter().map(|i| self.coerce_implicit(i, elem)).collect::<Result<_>>()?;
+        Ok(Typed::new(Raw::Array { elem, items }, array))
+    }
+
+    pub(super) fn subscript(
+        &mut self,
+        scope: &mut Scope,
+        e: &ast::Expr,
+        subscript: &ast::Subscript,
+        clause: Clause,
+    ) -> Result<Typed> {
+        let array = self.expr(scope, e, clause)?;
+        let given = array.ty();
+        if let (SqlType::Name, ast::Subscript::Index(at)) = (given, subscript) {
+            let at = self.expr(scope, at, clause)?;
+            let args = vec![array.expr, self.coerce_implicit(at, SqlType::Int8)?];
+            return Ok(Typed::new(Raw::Call(FuncRef(&NAME_BYTE), args), SqlType::QChar));
+        }
+        let ty @ SqlType::Array(elem) = given.vector_as_array() else {
+            let message = format!("cannot subscript type {given} because it is not an array");
+            return Err(
+                SqlError::new(SqlState::DATATYPE_MISMATCH, message).with_position(e.pos().0)
+            );
+        };
+        let mut index = |e: Option<&ast::Expr>, default| {
+            let Some(e) = e else { return Ok(integer(default).expr) };
+            let index = self.expr(scope, e, clause)?;
+            let index = self.rebase_subscript(given, index, 1)?;
+            self.coerce_implicit(index, SqlType::Int8)
+        };
+        Ok(match subscript {
+            ast::Subscript::Index(at) => Typed::new(
+                Raw::Subscript(Box::new(array.expr), Box::new(index(Some(at), 1)?)),
+                *elem,
+            ),
+            ast::Subscript::Slice(from, to) => {
+                let args =
+                    vec![array.expr, index(from.as_ref(), 1)?, index(to.as_ref(), i64::MAX)?];
+                Typed::new(Raw::Call(FuncRef(&SLICE), args), ty)
+            }
+        })
+    }
+
+    /// Adds `by` to a subscript if `of` is a vector type. Vectors count from 0, and arrays from 1.
+    pub(super) fn rebase_subscript(&mut self, of: SqlType, index: Typed, by: i64) -> Result<Typed> {
+        if of == of.vector_as_array() {
+            return Ok(index);
+        }
+        self.operator(&ast::BinaryOp::Plus, index, integer(by), ast::Pos::UNKNOWN)
+    }
+
+    /// Analyzes `ROW(...)`.
+    pub(super) fn row(
+        &mut self,
+        scope: &mut Scope,
+        items: &[ast::Expr],
+        clause: Clause,
+    ) -> Result<Typed> {
+        let mut values = Vec::new();
+        for item in items {
+            let value = self.expr(scope, item, clause)?;
+            if let ast::Expr::Field { field, .. } = item
+                && field.value == ALL_FIELDS
+            {
+                let fields = self.fields(value)?;
+                self.bind(|it| it.add_fields(Some(field.pos), &fields));
+                values.extend(fields.into_iter().map(|(_, field)| field));
+            } else {
+                values.push(value);
+            }
+        }
+        self.record((1..).map(|number| format!("f{number}")).zip(values).collect())
+    }
+
+    /// Analyzes IS DISTINCT FROM. Two row constructors are compared field by field, so that each
+    /// pair gets its casts and loses its padding.
+    pub(super) fn is_distinct(
+        &mut self,
+        scope: &mut Scope,
+        (left, right): (&ast::Expr, &ast::Expr),
+        negated: bool,
+        pos: ast::Pos,
+        clause: Clause,
+    ) -> Result<Raw> {
+        let is_wildcard = |e: &ast::Expr| matches!(e, ast::Expr::Field { field, .. } if field.value == ALL_FIELDS);
+        if let (ast::Expr::Row(left, _), ast::Expr::Row(right, _)) = (left, right)
+            && left.len() == right.len()
+            && !left.iter().chain(right).any(is_wildcard)
+        {
+            // Unlike a chain of ORs, a CASE does not get deeper with the width of the rows.
+            let (mut branches, result) = (Vec::new(), |it| Raw::Const(Datum::Bool(it)));
+            for pair in left.iter().zip(right) {
+                branches
+                    .push((self.is_distinct(scope, pair, false, pos, clause)?, result(!negated)));
+            }
+            return Ok(Raw::Case { branches, otherwise: Box::new(result(negated)) });
+        }
+        let (left, right) = (self.expr(scope, left, clause)?, self.expr(scope, right, clause)?);
+        let (left, right) = self.coerce_for_comparison(left, right, "IS DISTINCT FROM", pos)?;
+        Ok(Raw::Distinct { left: Box::new(left), right: Box::new(right), negated })
+    }
+
+    pub(super) fn record(&mut self, members: Vec<(String, Typed)>) -> Result<Typed> {
+        let (mut fields, mut values) = (Vec::new(), Vec::new());
+        for (name, mut value) in members {
+            if value.ty() == SqlType::Unknown {
+                value = Typed::new(self.coerce_implicit(value, SqlType::Text)?, SqlType::Text);
+            }
+            fields.push((name, value.spec));
+            values.push(value.expr);
+        }
+        let fields = Fields::from(fields);
+        let spec = TypeSpec {
+            ty: SqlType::Record,
+            typmod: i32::try_from(self.records.len()).unwrap_or(-1),
+        };
+        self.records.push(Arc::clone(&fields));
+        Ok(Typed { expr: Raw::Record(fields, values), spec })
+    }
+
+    /// Returns the name and expression of each field of a record.
+    pub(super) fn fields(&self, record: Typed) -> Result<Vec<(String, Typed)>> {
+        if record.ty() != SqlType::Record {
+            return Err(SqlError::new(
+                SqlState::WRONG_OBJECT_TYPE,
+                format!("type {} is not composite", record.ty()),
+            ));
+        }
+        let fields = usize::try_from(record.spec.typmod).ok().and_then(|at| self.records.get(at));
+        let fields = fields.ok_or_else(|| {
+            SqlError::unsupported("field access on a record from a function, CASE or UNION")
+        })?;
+        let values = match record.expr {
+            Raw::Record(_, values) => values,
+            whole => (1..)
+                .take(fields.len())
+                .map(|at| Raw::Subscript(Box::new(whole.clone()), Box::new(integer(at).expr)))
+                .collect(),
+        };
+        Ok(fields
+            .iter()
+            .cloned()
+            .zip(values)
+            .map(|((name, spec), expr)| (name, Typed { expr, spec }))
+            .collect())
+    }
+
+    /// Analyzes `(e).name`. The name `*` returns the whole record.
+    pub(super) fn field(
+        &mut self,
+        scope: &mut Scope,
+        e: &ast::Expr,
+        name: &ast::Ident,
+        clause: Clause,
+    ) -> Result<Typed> {
+        if let (ast::Expr::Column(table), ALL_FIELDS) = (e, name.as_str())
+            && let Some(row) = self.whole_row(scope, &table.parts)?
+        {
+            return Ok(row);
+        }
+        let record = self.expr(scope, e, clause)?;
+        if name.value == ALL_FIELDS {
+            return Ok(record);
+        }
+        let found = self.fields(record)?.into_iter().find(|(field, _)| *field == name.value);
+        found.map(|(_, value)| value).ok_or_else(|| {
+            let message =
+                format!("could not identify column \"{}\" in record data type", name.value);
+            SqlError::new(SqlState::UNDEFINED_COLUMN, message).with_position(name.pos.0)
+        })
+    }
+
+    /// Resolves a whole-row reference to a table of this or an outer query. Returns `None` if no
+    /// table has the name.
+    pub(super) fn whole_row(
+        &mut self,
+        scope: &mut Scope,
+        table: &[ast::Ident],
+    ) -> Result<Option<Typed>> {
+        let scopes =
+            std::iter::once(&*scope).chain(self.outer_queries.iter().rev().map(|it| &it.scope));
+        let mut columns = scopes.map(|it| {
+            it.columns.iter().filter(|it| qualifier_matches(it, table)).cloned().collect::<Vec<_>>()
+        });
+        let Some(columns) = columns.find(|columns| !columns.is_empty()) else { return Ok(None) };
+        self.bind(|it| {
+            let shown = columns.iter().filter(|it| !it.hidden || it.merged);
+            let names = shown.map(|it| it.name.clone()).collect();
+            it.whole_rows.extend(table.first().map(|first| (first.pos, names)));
+        });
+        let (mut members, mut absent) = (Vec::new(), Vec::new());
+        for column in &columns {
+            let parts = [table, &[ast::Ident::synthetic(&column.name)]].concat();
+            let value = self.resolve_column(scope, &ast::ColumnRef { parts })?;
+            if column.is_function {
+                return Ok(Some(value));
+            }
+            absent
+                .extend(column.optional.then(|| Raw::IsNull(Box::new(value.expr.clone()), false)));
+            if !column.hidden || column.merged {
+                let stored = column.origin.as_ref().and_then(|(table, at)| table.columns.get(*at));
+                let unused = stored.filter(|_| is_unused_alias(&column.name));
+                members.push((unused.map_or(&column.name, |it| &it.name).clone(), value));
+            }
+        }
+        let mut row = self.record(members)?;
+        // For an unmatched row of an outer join, the value is NULL rather than a row of NULLs.
+        if let Some(absent) = Raw::all_of(absent) {
+            row.expr = Raw::Case {
+                branches: vec![(absent, Raw::Const(Datum::Null))],
+                otherwise: Box::new(row.expr),
+            };
+        }
+        Ok(Some(row))
+    }
+}

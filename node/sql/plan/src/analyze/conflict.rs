@@ -1,0 +1,160 @@
+//! Analysis of ON CONFLICT: its action, and the unique indexes that it applies to.
+
+use std::sync::Arc;
+
+use crdb_sql_catalog::TableDesc;
+use crdb_sql_catalog::elements::IndexState;
+use crdb_sql_expr::Expr;
+use crdb_sqlfront::ast;
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::Analyzer;
+use super::raw::lower;
+use super::scope::{Clause, Place, Scope, rename_scope, table_scope};
+use super::write::target;
+use crate::physical::{Conflict, IndexPlan, TableRules, implies};
+
+/// Marks the columns of the arbiters as used, because a conflict reveals their values.
+pub(super) fn use_arbiter_columns(
+    scope: &mut Scope,
+    rules: &TableRules,
+    has_primary_key: bool,
+    arbiters: &[usize],
+) {
+    let key = rules.table.declared_key().iter().filter(|_| has_primary_key);
+    let mut read: Vec<usize> = key.map(|part| part.column).collect();
+    for index in arbiters.iter().filter_map(|at| rules.indexes.get(*at)?.index.as_deref()) {
+        read.extend(index.layout.key.iter().map(|part| part.column));
+        index.expressions.iter().chain(&index.predicate).for_each(|e| e.columns(&mut read));
+    }
+    for at in read {
+        scope.columns.get_mut(at).into_iter().for_each(|column| column.used = true);
+    }
+}
+
+impl Analyzer<'_> {
+    pub(super) fn conflict(
+        &mut self,
+        insert: &ast::Insert,
+        table: &Arc<TableDesc>,
+        place: &Place,
+    ) -> Result<Conflict> {
+        if insert.upsert {
+            return Ok(Conflict::Upsert { whole: insert.columns.is_empty() });
+        }
+        let Some(on) = &insert.on_conflict else { return Ok(Conflict::Fail) };
+        if on.target.is_none() && on.update.is_some() {
+            return Err(SqlError::syntax(
+                "ON CONFLICT DO UPDATE requires inference specification or constraint name",
+            )
+            .with_hint("For example, ON CONFLICT (column_name).")
+            .with_position(on.pos.0));
+        }
+        let Some(assignments) = &on.update else { return Ok(Conflict::DoNothing) };
+        let mut scope = table_scope(table, place);
+        rename_scope(&mut scope, insert.alias.as_ref());
+        let mut new = table_scope(table, place);
+        rename_scope(&mut new, Some(&ast::Ident::synthetic("excluded")));
+
+        scope.columns.extend(new.columns);
+        let sets = self.assignments(table, &mut scope, assignments)?;
+        let filter = match &on.filter {
+            Some(e) => Some(self.condition(&mut scope, e, Clause::Plain("WHERE"), "WHERE")?),
+            None => None,
+        };
+        self.need_reads(&scope.columns);
+        let (mut set_subqueries, mut filter_subqueries) = (Vec::new(), Vec::new());
+        let mut planned = |mut e, items: &mut Vec<_>| {
+            self.extract_subqueries(&mut e, scope.columns.len(), items)?;
+            lower(e)
+        };
+        let sets = sets.into_iter().map(|(at, e)| Ok((at, planned(e, &mut set_subqueries)?)));
+        let sets = sets.collect::<Result<_>>()?;
+        let filter = filter.map(|e| planned(e, &mut filter_subqueries)).transpose()?;
+        // A subquery that runs for each row must not see the rows before it.
+        if set_subqueries.iter().chain(&filter_subqueries).any(|item| item.plan().is_some()) {
+            self.staged.get_or_insert_default();
+        }
+        Ok(Conflict::DoUpdate { sets, set_subqueries, filter, filter_subqueries })
+    }
+
+    /// Returns whether conflicts on the primary index are resolved, and the positions of the
+    /// secondary indexes in `rules` for which they are.
+    pub(super) fn arbiters(
+        &mut self,
+        insert: &ast::Insert,
+        rules: &TableRules,
+    ) -> Result<(bool, Vec<usize>)> {
+        let table = &rules.table;
+        let select = |primary: bool, matches: &dyn Fn(&IndexPlan) -> bool| {
+            let is_arbiter = |index: &IndexPlan| match index.layout.desc.backs_primary_key {
+                true => primary,
+                false => index.layout.desc.unique && matches(index),
+            };
+            let public =
+                rules.indexes.iter().enumerate().filter(|(_, it)| it.state == IndexState::Public);
+            let found = public.filter(|(_, it)| it.index.as_deref().is_some_and(is_arbiter));
+            (primary, found.map(|(at, _)| at).collect::<Vec<_>>())
+        };
+        let Some(on) = &insert.on_conflict else { return Ok(select(insert.upsert, &|_| false)) };
+        let (found, error) = match &on.target {
+            None => return Ok(select(true, &|_| true)),
+            Some(ast::ConflictTarget::Constraint(name)) => {
+                let name = &name.last().value;
+                let message =
+                    format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
+                let found =
+                    select(*name == table.primary.name, &|index| index.layout.desc.name == *name);
+                (found, SqlError::new(SqlState::UNDEFINED_OBJECT, message))
+            }
+            Some(ast::ConflictTarget::Index { columns, predicate }) => {
+                let key: Vec<Expr> = columns
+                    .iter()
+                    .map(|part| self.conflict_key_part(table, part))
+                    .collect::<Result<_>>()?;
+                let mut conditions = Vec::new();
+                if let Some(predicate) = predicate {
+                    self.index_predicate(table, predicate, false)?.conjuncts(&mut conditions);
+                }
+                let is_key = |parts: Vec<Expr>| {
+                    parts.iter().all(|it| key.contains(it))
+                        && key.iter().all(|it| parts.contains(it))
+                };
+                let primary = is_key(
+                    table.declared_key().iter().map(|part| Expr::Column(part.column)).collect(),
+                );
+                let found = select(primary, &|index| {
+                    let columns = index
+                        .layout
+                        .key
+                        .iter()
+                        .map(|part| part.column)
+                        .filter(|at| *at < table.columns.len());
+                    is_key(
+                        columns
+                            .map(Expr::Column)
+                            .chain(index.expressions.iter().cloned())
+                            .collect(),
+                    ) && index
+                        .predicate
+                        .as_ref()
+                        .is_none_or(|predicate| implies(&conditions, predicate))
+                });
+                let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+                (
+                    found,
+                    SqlError::new(SqlState::INVALID_COLUMN_REFERENCE, message)
+                        .with_position(on.pos.0),
+                )
+            }
+        };
+        if found.0 || !found.1.is_empty() { Ok(found) } else { Err(error) }
+    }
+
+    fn conflict_key_part(&self, table: &Arc<TableDesc>, part: &ast::Expr) -> Result<Expr> {
+        match part {
+            ast::Expr::Column(name) => target(table, name.column()).map(Expr::Column),
+            _ => lower(self.index_expression(table, part, "index expression", false)?.expr),
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! Analysis of enums: their names, their literals and their functions, also in the expressions that
+//! tables store.
+//!
+//! A stored expression names each enum with its schema and without its database. Renaming a label,
+//! a type or a schema rewrites these expressions.
+
+use std::sync::Arc;
+
+use crdb_sql_catalog::{CatalogData, EnumDesc, Resolved, SearchPath, TableDesc};
+use crdb_sql_expr::FuncRef;
+use crdb_sql_expr::func::enums::{ENUM_FIRST, ENUM_LAST, ENUM_RANGE};
+use crdb_sqlfront::ast::{self, Ident};
+use crdb_value::cast::CastContext;
+use crdb_value::{Category, Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec};
+
+use super::Analyzer;
+use super::bindings::Numberer;
+use super::call::undefined;
+use super::context::AnalysisContext;
+use super::index::parse_stored;
+use super::names::{display_name, object_name};
+use super::raw::{Raw, Typed};
+use super::scope::{Clause, Place, table_scope};
+use super::types::{built_in_type, common_type, has_session_input, type_spec};
+
+pub fn undefined_type(name: &ast::ObjectName) -> SqlError {
+    let message = format!("type \"{}\" does not exist", display_name(name));
+    SqlError::new(SqlState::UNDEFINED_OBJECT, message)
+}
+
+/// Resolves the enum that a statement changes.
+pub fn find_enum<'c>(
+    path: &SearchPath,
+    catalog: &'c CatalogData,
+    name: &ast::ObjectName,
+) -> Result<Option<Resolved<&'c EnumDesc>>> {
+    let has = |schema, name: &str| catalog.resolve_enum(schema, name).is_some();
+    let resolved = object_name(path, catalog, name, has)?;
+    let found = catalog.resolve_enum(resolved.schema, &resolved.name);
+    match name.parts.as_slice() {
+        [only] if found.is_none() => built_in_type(only).map_or(Ok(None), |ty| {
+            Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("{ty} is not an enum")))
+        }),
+        _ => Ok(found),
+    }
+}
+
+/// Resolves the type of a column in a table of `database`.
+pub(super) fn column_type(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    database: u64,
+    name: &ast::TypeName,
+) -> Result<TypeSpec> {
+    let spec = type_spec(name, info.env.dialect, user_type(info, catalog, &name.name))?;
+    check_type_database(catalog, database, spec.ty).map(|()| spec)
+}
+
+/// Resolves the name of an enum or its array type in the session's search path.
+pub(super) fn user_type(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    name: &ast::ObjectName,
+) -> Option<SqlType> {
+    let parts: Vec<&str> = name.parts.iter().map(Ident::as_str).collect();
+    let is_built_in = matches!(name.parts.as_slice(), [only] if built_in_type(only).is_some());
+    if is_built_in { None } else { info.env.path.user_type(catalog, &parts) }
+}
+
+/// Resolves the name of a type in an expression that a table of `database` stores.
+fn stored_type(catalog: &CatalogData, database: u64, name: &ast::ObjectName) -> Option<SqlType> {
+    let [schema, name] = name.parts.as_slice() else { return None };
+    catalog.user_type(catalog.schema(database, schema.as_str())?.id, name.as_str())
+}
+
+/// Makes a cast name an enum, or its array type if `ty` is one, by this schema and name.
+fn set_type_name(cast: &mut ast::TypeName, ty: SqlType, names: [&str; 2]) {
+    cast.name.parts = names.map(|it| Ident { quoted: true, ..Ident::synthetic(it) }).into();
+    cast.array_depth = cast.array_depth.max(u8::from(matches!(ty, SqlType::Array(_))));
+}
+
+/// Returns an expression in the form that a table of `database` can store.
+pub(super) fn with_qualified_types(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    database: u64,
+    e: &ast::Expr,
+) -> Result<ast::Expr> {
+    let (mut e, mut result) = (e.clone(), Ok(()));
+    e.visit(&mut |part: &mut ast::Expr| {
+        let ast::Expr::Cast { ty: cast, .. } = part else { return };
+        let found = stored_type(catalog, database, &cast.name)
+            .or_else(|| user_type(info, catalog, &cast.name));
+        if let Some((ty, desc)) = found.and_then(|ty| Some((ty, catalog.enum_of(ty)?))) {
+            set_type_name(cast, ty, [catalog.schema_name(desc.schema), &desc.name]);
+            result = result.clone().and(check_type_database(catalog, database, ty));
+        }
+    });
+    result.map(|()| e)
+}
+
+/// Fails if a table of `database` cannot use a type.
+pub(super) fn check_type_database(catalog: &CatalogData, database: u64, ty: SqlType) -> Result<()> {
+    match catalog.enum_of(ty) {
+        Some(it) if it.database != database => {
+            Err(SqlError::unsupported("a type of another database"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Lists the enums that a stored expression names.
+pub fn named_enums<'c>(
+    catalog: &'c CatalogData,
+    database: u64,
+    text: &str,
+) -> Vec<&'c Arc<EnumDesc>> {
+    let mut found = Vec::new();
+    // Such a name has a dot, and most expressions have none.
+    if let Some(mut e) = text.contains('.').then(|| parse_stored(text).ok()).flatten() {
+        e.visit(&mut |part: &mut ast::Expr| {
+            let ast::Expr::Cast { ty, .. } = part else { return };
+            found.extend(
+                stored_type(catalog, database, &ty.name).and_then(|it| catalog.enum_of(it)),
+            );
+        });
+    }
+    found
+}
+
+/// Returns a stored expression with the schemas and names that `rename` gives to enums.
+pub fn with_renamed_types(
+    catalog: &CatalogData,
+    database: u64,
+    text: &str,
+    rename: &dyn Fn(&EnumDesc) -> Option<[String; 2]>,
+) -> Result<Option<String>> {
+    if !named_enums(catalog, database, text).iter().any(|it| rename(it).is_some()) {
+        return Ok(None);
+    }
+    let mut e = parse_stored(text)?;
+    e.visit(&mut |part: &mut ast::Expr| {
+        let ast::Expr::Cast { ty: cast, .. } = part else { return };
+        let Some(ty) = stored_type(catalog, database, &cast.name) else { return };
+        if let Some([schema, name]) = catalog.enum_of(ty).and_then(|it| rename(it)) {
+            set_type_name(cast, ty, [&schema, &name]);
+        }
+    });
+    Ok(Some(e.to_string()))
+}
+
+/// Returns a stored expression of `table` with the labels that `renamed` has, if any differs.
+/// `result` is the type to which the expression is assigned.
+pub fn with_renamed_labels(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    (table, text, result): (&Arc<TableDesc>, &str, Option<TypeSpec>),
+    renamed: &EnumDesc,
+) -> Result<Option<String>> {
+    let mut e = parse_stored(text)?;
+    e.visit(&mut Numberer::default());
+    let mut analyzer = Analyzer::new(info, catalog, Vec::new());
+    (analyzer.bindings, analyzer.home) = (Some(Box::default()), Some(table.database));
+    analyzer.default_sequences =
+        table.columns.iter().flat_map(|it| &it.sequences).copied().collect();
+    let mut scope = table_scope(table, &Place::default());
+    let typed = analyzer.expr(&mut scope, &e, Clause::Plain("stored expressions"))?;
+    if let Some(spec) = result {
+        analyzer.coerce(typed, spec, CastContext::Explicit)?;
+    }
+    let values = analyzer.bindings.unwrap_or_default().values;
+    let format = FormatSettings { enums: Some(Arc::new(renamed.clone())), ..Default::default() };
+    e.visit(&mut |part: &mut ast::Expr| {
+        if let ast::Expr::Literal(ast::Literal::String(label), pos) = part
+            && let Some((ty, value)) = values.get(pos).filter(|(ty, _)| renamed.is_used_by(*ty))
+        {
+            *label = value.to_text(*ty, &format);
+        }
+    });
+    Ok(Some(e.to_string()).filter(|new| new != text))
+}
+
+impl Analyzer<'_> {
+    /// Resolves the type of a cast.
+    pub(super) fn cast_type(&mut self, ty: &ast::TypeName) -> Result<TypeSpec> {
+        let stored = self.home.and_then(|database| stored_type(self.snapshot, database, &ty.name));
+        let user = stored.or_else(|| user_type(self.info, self.snapshot, &ty.name));
+        let spec = type_spec(ty, self.info.env.dialect, user)?;
+        self.bind(|it| it.types.extend(user.map(|_| (ty.pos, spec.ty.oid()))));
+        Ok(spec)
+    }
+
+    /// Analyzes `ARRAY[...]` in a cast to an array of `elem`. As in PostgreSQL, each item is cast,
+    /// so that a literal is bound to its value.
+    pub(super) fn cast_items(&mut self, items: Vec<Typed>, elem: SqlType) -> Result<Raw> {
+        let cast = |item| self.coerce(item, TypeSpec::plain(elem), CastContext::Explicit);
+        Ok(Raw::Array { elem, items: items.into_iter().map(cast).collect::<Result<_>>()? })
+    }
+
+    /// Returns the constant for a literal of an enum, by the labels of the statement's catalog. For
+    /// any other literal that may change its meaning, only records the value.
+    pub(super) fn bind_literal(&mut self, typed: &Typed, to: SqlType) -> Result<Option<Raw>> {
+        let (Raw::Const(Datum::Text(text)), SqlType::Unknown) = (&typed.expr, typed.ty()) else {
+            return Ok(None);
+        };
+        if let Some(ty) = self.snapshot.enum_of(to) {
+            let format = FormatSettings { enums: Some(Arc::clone(ty) as _), ..Default::default() };
+            let value = Datum::decode_text(to, text, &format)?;
+            self.bind(|it| it.add_value(text, to, value.clone()));
+            return Ok(Some(Raw::Const(value)));
+        }
+        if let Some(bindings) = &mut self.bindings
+            && self.home.is_none()
+            && has_session_input(to)
+        {
+            let value = Datum::decode_text(to, text, &self.info.env.format)?;
+            bindings.add_session_value(text, to, value)?;
+        }
+        Ok(None)
+    }
+
+    /// Resolves a call of `enum_first`, `enum_last` or `enum_range`. Their arguments may be NULL,
+    /// so the type is passed as well.
+    pub(super) fn enum_function(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+        let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
+        let ty = common_type(name, &types).ok().filter(|ty| ty.category() == Category::Enum);
+        let (Some(ty), Some(array)) = (ty, ty.and_then(SqlType::array_of)) else {
+            return Err(undefined(name, &types));
+        };
+        let (function, result) = match (name, args.len()) {
+            ("enum_first", 1) => (&ENUM_FIRST, ty),
+            ("enum_last", 1) => (&ENUM_LAST, ty),
+            ("enum_range", 1 | 2) => (&ENUM_RANGE, array),
+            _ => return Err(undefined(name, &types)),
+        };
+        let mut operands = vec![Raw::Const(Datum::Oid(ty.oid()))];
+        for arg in args {
+            operands.push(self.coerce_implicit(arg, ty)?);
+        }
+        Ok(Typed::new(Raw::Call(FuncRef(function), operands), result))
+    }
+}

@@ -1,0 +1,445 @@
+//! Analysis of secondary indexes: their definitions, their stored expressions, and index hints.
+//!
+//! Invariant: the value of an index's expression depends on its row alone. It is analyzed and
+//! evaluated in the node's neutral environment, whatever the session's settings are.
+
+use std::sync::Arc;
+
+use crdb_keys::Span;
+use crdb_settings::Dialect;
+use crdb_sql_catalog::elements::{IndexKeyPart, IndexState, SecondaryIndex};
+use crdb_sql_catalog::encoding::is_key_type;
+use crdb_sql_catalog::{
+    CatalogData, IndexLayout, RowPartitions, TableDesc, duplicate_relation, undefined_index,
+};
+use crdb_sql_expr::{Env, EvalCtx, Expr};
+use crdb_sqlfront::ast;
+use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
+
+use super::Analyzer;
+use super::context::AnalysisContext;
+use super::enums::with_qualified_types;
+use super::mutability::is_mutable;
+use super::names::{column_id, generated_name};
+use super::raw::{Raw, Typed, lower};
+use super::scope::{Clause, stored_scope};
+use crate::physical::{IndexHint, IndexPlan, Plan, Scan};
+
+/// The accepted operator classes. None changes the index, because strings always compare by bytes.
+const OPERATOR_CLASSES: &[&str] = &[
+    "bool_ops",
+    "bpchar_ops",
+    "bpchar_pattern_ops",
+    "bytea_ops",
+    "date_ops",
+    "float4_ops",
+    "float8_ops",
+    "int2_ops",
+    "int4_ops",
+    "int8_ops",
+    "interval_ops",
+    "name_ops",
+    "numeric_ops",
+    "oid_ops",
+    "text_ops",
+    "text_pattern_ops",
+    "time_ops",
+    "timestamp_ops",
+    "timestamptz_ops",
+    "uuid_ops",
+    "varchar_ops",
+    "varchar_pattern_ops",
+];
+
+/// Parses an expression of a descriptor.
+pub(super) fn parse_stored(text: &str) -> Result<ast::Expr> {
+    crdb_sqlfront::parse_expression(text).map_err(|error| {
+        SqlError::new(
+            SqlState::DATA_CORRUPTED,
+            format!("the stored expression {text} does not parse: {}", error.message),
+        )
+    })
+}
+
+/// Returns the constant that `e` stands for in `env`, if it is a literal of `timestamptz`, or of an
+/// array of fixed dates or times.
+fn literal_time(e: &Raw, env: &Env) -> Option<Raw> {
+    let Raw::Cast { expr, from: SqlType::Unknown, to, .. } = e else { return None };
+    let Raw::Const(value) = &**expr else { return None };
+    let text = value.as_str()?.to_ascii_lowercase();
+    let is_relative = ["now", "today", "tomorrow", "yesterday"].iter().any(|it| text.contains(it));
+    let is_time = match to.ty {
+        SqlType::Array(elem) => elem.category() == Category::DateTime && !is_relative,
+        ty => ty == SqlType::TimestampTz,
+    };
+    is_time.then_some(())?;
+    let ctx = EvalCtx { env, params: &[], outer: &[], slots: &[] };
+    lower(e.clone()).and_then(|e| e.eval(&ctx, &[])).ok().map(Raw::Const)
+}
+
+impl Analyzer<'_> {
+    /// Analyzes an expression over the row of `table` under the settings `env`, with its time
+    /// literals evaluated.
+    fn expression_under(
+        &self,
+        env: Env,
+        table: &Arc<TableDesc>,
+        e: &ast::Expr,
+        place: &'static str,
+    ) -> Result<Typed> {
+        let info = AnalysisContext { env: &env, ..self.info };
+        let mut analyzer = Analyzer::new(info, self.snapshot, Vec::new());
+        analyzer.home = Some(table.database);
+        let mut typed = analyzer.expr(&mut stored_scope(table), e, Clause::Plain(place))?;
+        typed.expr.rewrite(&mut |part| {
+            if let Some(time) = literal_time(part, info.env) {
+                *part = time;
+            }
+            Ok(())
+        })?;
+        Ok(typed)
+    }
+
+    /// Analyzes an expression of a descriptor, whose literals mean the same in every session. With
+    /// `is_new`, fails if this session would read them differently.
+    pub(super) fn stored_expression(
+        &self,
+        table: &Arc<TableDesc>,
+        e: &ast::Expr,
+        place: &'static str,
+        is_new: bool,
+    ) -> Result<Typed> {
+        let neutral = self.info.neutral_env;
+        let typed = self.expression_under(neutral.clone(), table, e, place)?;
+        if !is_new || typed.expr.has(|_| true) {
+            return Ok(typed);
+        }
+        let mut own = self.info.env.clone();
+        own.dialect = neutral.dialect;
+        if self.expression_under(own, table, e, place)?.expr == typed.expr {
+            return Ok(typed);
+        }
+        Err(SqlError::new(
+            SqlState::INVALID_OBJECT_DEFINITION,
+            format!("a literal in {place} depends on the session's settings"),
+        )
+        .with_hint("Write dates as YYYY-MM-DD, and times with their offset.")
+        .with_position(e.pos().0))
+    }
+
+    /// Like [`Self::stored_expression`], for an index. A new one must be immutable.
+    pub(super) fn index_expression(
+        &self,
+        table: &Arc<TableDesc>,
+        e: &ast::Expr,
+        place: &'static str,
+        is_new: bool,
+    ) -> Result<Typed> {
+        let typed = self.stored_expression(table, e, place, is_new)?;
+        if is_new && is_mutable(table, &typed.expr) {
+            return Err(SqlError::new(
+                SqlState::INVALID_OBJECT_DEFINITION,
+                format!("functions in {place} must be marked IMMUTABLE"),
+            )
+            .with_hint(
+                "The value must not depend on the time, settings, enum labels or other tables.",
+            )
+            .with_position(e.pos().0));
+        }
+        Ok(typed)
+    }
+
+    /// Analyzes the predicate of a partial index, like [`Self::index_expression`].
+    pub(super) fn index_predicate(
+        &mut self,
+        table: &Arc<TableDesc>,
+        e: &ast::Expr,
+        is_new: bool,
+    ) -> Result<Expr> {
+        let typed = self.index_expression(table, e, "index predicate", is_new)?;
+        lower(self.boolean_argument(typed, e, "WHERE")?)
+    }
+
+    /// Plans the indexes of `table` for which `wanted` is true.
+    pub(super) fn index_plans(
+        &mut self,
+        table: &Arc<TableDesc>,
+        wanted: impl Fn(&SecondaryIndex) -> bool,
+    ) -> Result<Vec<Arc<IndexPlan>>> {
+        let mut plans = Vec::new();
+        let mut shared = None;
+        for index in table.elements.indexes.iter().filter(|index| wanted(index)) {
+            let partitions =
+                Arc::clone(shared.get_or_insert_with(|| Arc::new(RowPartitions::of(table))));
+            let plan = |text: &String| {
+                lower(
+                    self.index_expression(table, &parse_stored(text)?, "index expression", false)?
+                        .expr,
+                )
+            };
+            let expressions = index
+                .key
+                .iter()
+                .filter_map(|part| part.expression.as_ref())
+                .map(plan)
+                .collect::<Result<_>>()?;
+            let predicate = index
+                .predicate
+                .as_ref()
+                .map(|text| self.index_predicate(table, &parse_stored(text)?, false));
+            let layout = IndexLayout::new(table, index, &partitions);
+            plans.push(Arc::new(IndexPlan {
+                layout,
+                expressions,
+                predicate: predicate.transpose()?,
+                partitions,
+            }));
+        }
+        Ok(plans)
+    }
+
+    /// Returns a full scan of a table, which knows the table's indexes.
+    pub(super) fn table_scan(&mut self, table: &Arc<TableDesc>) -> Result<Scan> {
+        let mut scan = Scan::new(table, self.info.limits.points);
+        scan.indexes = self.index_plans(table, |index| index.state() == IndexState::Public)?;
+        // Earlier releases accepted some mutable expressions. Writes maintain such an index in the
+        // neutral environment, so its entries need not match what a query computes.
+        scan.indexes.retain(|index| {
+            !index.expressions.iter().chain(&index.predicate).any(|e| is_mutable(table, e))
+        });
+        if !table.primary.partitioning.partitions.is_empty()
+            && (table.has_listed_prefixes() || !scan.indexes.is_empty())
+        {
+            scan.local_spans = self.local_spans(table).into();
+        }
+        Ok(scan)
+    }
+
+    /// Lists the spans of the partitions whose zone configuration puts the lease on nodes like this
+    /// one.
+    fn local_spans(&self, table: &Arc<TableDesc>) -> Vec<Span> {
+        let stores = (self.info.stores)();
+        let Some(own) = stores.iter().find(|store| store.node_id == self.info.env.node.node_id)
+        else {
+            return Vec::new();
+        };
+        let mut zones = table.partition_zones();
+        zones.retain(|(_, partition)| {
+            let config =
+                self.snapshot.zones.compiled(&partition.nearest_configured(self.snapshot).path());
+            match config.lease_preferences.first() {
+                Some(preferred) => preferred.allows(own),
+                None => {
+                    config.allows_voter(own)
+                        && stores.iter().any(|other| !config.allows_voter(other))
+                }
+            }
+        });
+        let mut spans: Vec<Span> = zones.into_iter().map(|(span, _)| span).collect();
+        spans.sort();
+        spans
+    }
+
+    fn index_key_part(
+        &self,
+        table: &Arc<TableDesc>,
+        part: &ast::IndexColumn,
+    ) -> Result<IndexKeyPart> {
+        let typed = self.index_expression(table, &part.expr, "index expression", true)?;
+        let (ty, position) = (typed.ty(), part.expr.pos().0);
+        check_key_type(ty).map_err(|error| error.with_position(position))?;
+        let operator_class = part.operator_class.as_ref().map(|class| class.value.clone());
+        if let Some(class) =
+            operator_class.as_deref().filter(|class| !OPERATOR_CLASSES.contains(class))
+        {
+            let message =
+                format!("operator class \"{class}\" does not exist for access method \"btree\"");
+            return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, message).with_position(position));
+        }
+        let column = match typed.expr {
+            Raw::Column(at) => table.columns.get(at).map(|column| column.id),
+            _ => None,
+        };
+        let expression = column.is_none().then(|| part.expr.to_string());
+        Ok(IndexKeyPart {
+            column: column.unwrap_or(0),
+            expression,
+            type_oid: ty.oid(),
+            descending: part.descending,
+            operator_class,
+        })
+    }
+
+    /// Gives a part of an index's key the type that it has over the altered columns of `table`.
+    pub(super) fn retype_key_part(
+        &self,
+        table: &Arc<TableDesc>,
+        part: &mut IndexKeyPart,
+    ) -> Result<()> {
+        let ty = match &part.expression {
+            Some(sql) => {
+                self.index_expression(table, &parse_stored(sql)?, "index expression", true)?.ty()
+            }
+            None => table.column_with_id(part.column).map_or(SqlType::Unknown, |it| it.spec.ty),
+        };
+        check_key_type(ty)?;
+        let was_string = SqlType::from_stored_oid(part.type_oid).is_some_and(SqlType::is_string);
+        if ty.oid() != part.type_oid && !(was_string && ty.is_string()) {
+            part.operator_class = None;
+        }
+        part.type_oid = ty.oid();
+        Ok(())
+    }
+}
+
+fn check_key_type(ty: SqlType) -> Result<()> {
+    if is_key_type(ty) && ty != SqlType::Record {
+        return Ok(());
+    }
+    Err(SqlError::unsupported(format!("a value of type {ty} in an index key"))
+        .with_hint("Index an expression of a scalar type, such as (data ->> 'name')."))
+}
+
+/// Applies the index hint of a table in FROM.
+pub(super) fn apply_hint(plan: &mut Plan, hint: Option<&ast::Ident>) -> Result<()> {
+    let Some(name) = hint else { return Ok(()) };
+    let missing = || undefined_index(&name.value).with_position(name.pos.0);
+    let Plan::Scan(scan) = plan else { return Err(missing()) };
+    let is_named = |it: &SecondaryIndex| it.state() == IndexState::Public && it.name == name.value;
+    scan.hint =
+        Some(match scan.indexes.iter().find(|index| index.layout.desc.name == name.value) {
+            _ if name.value == scan.table.primary.name => IndexHint::Primary,
+            Some(index) => IndexHint::Secondary(Arc::clone(index)),
+            None if name.value == "primary" => IndexHint::Primary,
+            // The index has a mutable expression, so no query reads it.
+            None if scan.table.elements.indexes.iter().any(is_named) => IndexHint::Primary,
+            None => return Err(missing()),
+        });
+    Ok(())
+}
+
+/// Whether a new primary key or unique constraint of `table` cannot have this name.
+pub(super) fn is_name_taken(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    table: &TableDesc,
+    name: &str,
+) -> bool {
+    table.elements.constraint_names().any(|it| it == name)
+        || is_index_name_taken(info, catalog, table, name)
+}
+
+/// Whether a new index of `table` cannot have this name. In PostgreSQL's dialect, index names are
+/// unique among all relations of a schema.
+pub(super) fn is_index_name_taken(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    table: &TableDesc,
+    name: &str,
+) -> bool {
+    table.primary.name == name
+        || table.elements.indexes.iter().any(|it| it.name == name)
+        || info.env.dialect == Dialect::PostgreSql
+            && (catalog.has_relation(table.schema, name)
+                || catalog
+                    .tables_with_index(table.schema, name)
+                    .any(|it| it.name != table.name && is_index_name(it, name)))
+}
+
+/// Whether a name that one of a table's indexes has is taken in PostgreSQL's dialect, which does
+/// not show the key on a row id.
+pub fn is_index_name(table: &TableDesc, name: &str) -> bool {
+    table.primary.name != name || table.row_id_key().is_none()
+}
+
+/// Adds an index to a descriptor in the state `state`, without its OID.
+pub fn add_index(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    table: &mut TableDesc,
+    def: &ast::IndexDef,
+    state: IndexState,
+) -> Result<()> {
+    let (mut analyzer, shared) =
+        (Analyzer::new(info, catalog, Vec::new()), Arc::new(table.clone()));
+    let mut def = def.clone();
+    for e in def.columns.iter_mut().map(|it| &mut it.expr).chain(&mut def.predicate) {
+        *e = with_qualified_types(info, catalog, table.database, e)?;
+    }
+    let max = info.limits.index_columns;
+    if def.columns.len() + def.stored.len() > max {
+        return Err(SqlError::new(
+            SqlState::TOO_MANY_COLUMNS,
+            format!("cannot use more than {max} columns in an index"),
+        ));
+    }
+    let key: Vec<_> = def
+        .columns
+        .iter()
+        .map(|part| analyzer.index_key_part(&shared, part))
+        .collect::<Result<_>>()?;
+    let mut stored = Vec::new();
+    for name in &def.stored {
+        let id = column_id(table, name, "")?;
+        stored.extend((!stored.contains(&id)).then_some(id));
+    }
+    def.predicate
+        .iter()
+        .try_for_each(|predicate| analyzer.index_predicate(&shared, predicate, true).map(drop))?;
+    let is_taken = |name: &str| match def.kind {
+        ast::IndexKind::UniqueConstraint => is_name_taken(info, catalog, table, name),
+        _ => is_index_name_taken(info, catalog, table, name),
+    };
+    let name = match &def.name {
+        Some(name) if is_taken(&name.value) => return Err(duplicate_relation(&name.value)),
+        Some(name) => name.value.clone(),
+        None => {
+            let parts = def.columns.iter().map(|part| match &part.expr {
+                ast::Expr::Column(column) => column.column().as_str(),
+                ast::Expr::Function(call) => call.name.last().as_str(),
+                _ => "expr",
+            });
+            let parts = parts.chain(def.stored.iter().map(ast::Ident::as_str));
+            let suffix = if def.kind == ast::IndexKind::UniqueConstraint { "key" } else { "idx" };
+            generated_name(&table.name, parts, suffix, is_taken)
+        }
+    };
+    let predicate = def.predicate.as_ref().map(ToString::to_string);
+    let is_plain = predicate.is_none() && key.iter().all(|part| part.expression.is_none());
+    table.push_index(SecondaryIndex {
+        name,
+        state: state.into(),
+        unique: def.kind != ast::IndexKind::NonUnique,
+        is_constraint: is_plain && def.kind == ast::IndexKind::UniqueConstraint,
+        key,
+        stored,
+        predicate,
+        ..SecondaryIndex::default()
+    });
+    Ok(())
+}
+
+/// Adds or removes the index that keeps the declared primary key unique, as the partitions require.
+pub(super) fn sync_primary_key_index(table: &mut TableDesc) {
+    table.elements.indexes.retain(|index| !index.backs_primary_key);
+    if !table.has_unlisted_prefixes() {
+        return;
+    }
+    let key = table.declared_key().iter().filter_map(|part| {
+        let column = table.columns.get(part.column)?;
+        Some(IndexKeyPart {
+            column: column.id,
+            type_oid: column.spec.ty.oid(),
+            descending: part.descending,
+            ..IndexKeyPart::default()
+        })
+    });
+    let (name, key) = (table.primary.name.clone(), key.collect());
+    table.push_index(SecondaryIndex {
+        name,
+        unique: true,
+        key,
+        backs_primary_key: true,
+        ..SecondaryIndex::default()
+    });
+}

@@ -1,0 +1,439 @@
+//! The analyzer, which turns a syntax tree into a typed plan.
+//!
+//! It resolves names, types, operators and aggregates. A query is analyzed against a stack of
+//! scopes: its own, and those of its outer queries. A reference to an outer column makes every
+//! subquery in between correlated.
+
+mod alter;
+mod bindings;
+mod call;
+mod change;
+mod column;
+mod comment;
+mod composite;
+mod conflict;
+mod constraint;
+mod context;
+mod conversion;
+mod create_view;
+mod early_needs;
+mod effects;
+mod enums;
+mod expr;
+mod frame;
+mod from;
+mod group;
+mod grouping_sets;
+mod index;
+mod locking;
+mod mutability;
+mod names;
+mod needs;
+mod objects;
+mod partition;
+mod query;
+mod raw;
+mod row_security;
+mod rules;
+mod scope;
+mod select;
+mod sequence;
+mod srf;
+mod subquery;
+mod table;
+mod table_source;
+mod types;
+mod utility;
+mod view;
+mod window;
+mod with;
+mod write;
+
+use std::collections::{BTreeSet, HashMap};
+
+pub use alter::{
+    TableDraft, draft_alteration, not_valid_error, rename_index, undefined_constraint,
+    validate_constraint,
+};
+pub use column::next_value_call;
+pub use comment::{Commented, commented};
+pub use constraint::{add_constraint, check_referenced, dependent_keys};
+pub use context::{AnalysisContext, ListStores, Params, SystemSchema};
+pub use conversion::statement_env;
+use crdb_settings::Dialect;
+use crdb_sql_catalog::acl::SELECT;
+use crdb_sql_catalog::{CatalogData, PlanNeeds, ResolvedTable, RunAs, TableUse};
+use crdb_sql_expr::{EvalCtx, Expr, SortKey};
+use crdb_sqlfront::ast;
+use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
+pub use create_view::{new_condition, new_view};
+pub use early_needs::check_early_needs;
+pub use enums::{find_enum, named_enums, undefined_type, with_renamed_labels, with_renamed_types};
+pub use index::{add_index, is_index_name};
+pub use names::{
+    display_name, index_name, inspected_table, new_name, object_name, table_name,
+    undefined_database, user_relation, user_table,
+};
+pub use needs::{show_needs, statement_needs};
+pub use objects::{
+    grant_objects, resolve_database, resolve_schema, schema_database, target_schema,
+};
+pub use partition::apply_partitioning;
+pub use rules::{job_rules, verified_rules};
+pub use sequence::{apply_options, new_sequence};
+pub use table::{new_table, with_primary_key};
+pub use utility::{parameter_types, zone_field_type};
+
+use self::bindings::Bindings;
+use self::locking::LockedItems;
+use self::names::{NamedRelation, lookup_except};
+use self::raw::{Raw, Typed, lower};
+use self::scope::{
+    Clause, Cte, OuterQuery, Place, Scope, ScopeColumn, find_column, undefined_column,
+};
+use self::types::coerce;
+use self::view::{Expansion, view_write_error};
+use crate::physical::{Column, Plan, PlanTables, SlotPlan, StagedPart, StatementPlan};
+
+/// An analyzed statement.
+pub struct Analyzed {
+    pub plan: StatementPlan,
+    pub columns: Option<Vec<Column>>,
+    pub params: Vec<SqlType>,
+    pub tables: PlanTables,
+}
+
+/// The state of one statement's analysis.
+pub(crate) struct Analyzer<'a> {
+    info: AnalysisContext<'a>,
+    snapshot: &'a CatalogData,
+    params: Vec<Option<SqlType>>,
+    outer_queries: Vec<OuterQuery>,
+    ctes: Vec<HashMap<String, Cte>>,
+    /// The counter that numbers materialized and recursive WITH queries.
+    shared: usize,
+    /// Whether a volatile function was analyzed since the flag was last reset.
+    volatile: bool,
+    /// The number of calls with side effects that were analyzed.
+    effects: usize,
+    slots: Vec<SlotPlan>,
+    /// The number of slots that earlier parts of the statement have taken from `slots`.
+    taken_slots: usize,
+    /// Whether the next WITH clause is the statement's own, which alone may have writes.
+    is_top_level: bool,
+    /// The writes of that clause, or `None` if the statement's writes need not be staged.
+    staged: Option<Vec<StagedPart>>,
+    /// The fields of the statement's record types, indexed by type modifier.
+    records: Vec<Fields>,
+    /// Whether the arguments of an aggregate are being analyzed.
+    in_aggregate: bool,
+    /// The number of subexpressions that were analyzed, and of those in windows.
+    terms: usize,
+    window_terms: usize,
+    /// See [`QueryPlan`](crate::physical::QueryPlan).
+    locks: bool,
+    locks_rows: bool,
+    /// The tables and sequences that the statement uses.
+    uses: BTreeSet<TableUse>,
+    /// The sequences of the default that is being analyzed, which may be in another database.
+    default_sequences: Vec<u64>,
+    /// Whether that default may draw from them without a privilege.
+    draws_freely: bool,
+    /// The table that a CREATE TABLE AS fills, which its query does not see.
+    new_table: Option<u64>,
+    /// The privileges that the statement needs.
+    needs: PlanNeeds,
+    /// The role whose rights the analyzed text runs with.
+    run_as: RunAs,
+    /// The items of the current FROM clause whose rows a locking clause locks.
+    locked: LockedItems,
+    views: Expansion,
+    /// The record of the resolved names, if the text is going to be stored.
+    bindings: Option<Box<Bindings>>,
+    /// The database of the table whose stored expression is being analyzed.
+    home: Option<u64>,
+}
+
+impl<'a> Analyzer<'a> {
+    fn new(
+        info: AnalysisContext<'a>,
+        snapshot: &'a CatalogData,
+        params: Vec<Option<SqlType>>,
+    ) -> Self {
+        Self {
+            info,
+            snapshot,
+            params,
+            outer_queries: Vec::new(),
+            ctes: Vec::new(),
+            shared: 0,
+            volatile: false,
+            effects: 0,
+            slots: Vec::new(),
+            taken_slots: 0,
+            is_top_level: false,
+            staged: None,
+            records: Vec::new(),
+            in_aggregate: false,
+            terms: 0,
+            window_terms: 0,
+            locks: false,
+            locks_rows: false,
+            uses: BTreeSet::new(),
+            default_sequences: Vec::new(),
+            draws_freely: false,
+            new_table: None,
+            needs: PlanNeeds::default(),
+            run_as: RunAs::User,
+            locked: LockedItems::default(),
+            views: Expansion::default(),
+            bindings: None,
+            home: None,
+        }
+    }
+}
+
+/// Analyzes a statement. `param_types` holds the parameter types that the client specified.
+pub fn analyze(
+    info: AnalysisContext<'_>,
+    snapshot: &CatalogData,
+    statement: &ast::Statement,
+    placeholders: usize,
+    param_types: &[Option<SqlType>],
+) -> Result<Analyzed> {
+    let mut params = param_types.to_vec();
+    params.resize(placeholders.max(params.len()), None);
+    let mut analyzer = Analyzer::new(info, snapshot, params);
+    let (plan, columns) = analyzer.statement(statement)?;
+    if placeholders > 0 && matches!(plan, StatementPlan::Utility) {
+        analyzer.utility_params(statement)?;
+    }
+    let params = analyzer
+        .params
+        .iter()
+        .enumerate()
+        .map(|(i, ty)| {
+            ty.ok_or_else(|| {
+                SqlError::new(
+                    SqlState::INDETERMINATE_DATATYPE,
+                    format!("could not determine data type of parameter ${}", i + 1),
+                )
+            })
+        })
+        .collect::<Result<_>>()?;
+    let tables = PlanTables::new(snapshot, analyzer.uses, analyzer.needs, &plan);
+    Ok(Analyzed { plan, columns, params, tables })
+}
+
+/// Evaluates an expression without columns or subqueries, with an assignment cast to `spec`.
+pub fn constant(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    e: &ast::Expr,
+    spec: TypeSpec,
+    params: Params<'_>,
+) -> Result<Datum> {
+    let mut analyzer =
+        Analyzer::new(info, catalog, params.types.iter().copied().map(Some).collect());
+    let typed = analyzer.expr(&mut Scope::default(), e, Clause::Plain("constants"))?;
+    let expr = analyzer
+        .coerce(typed, spec, crdb_value::cast::CastContext::Assignment)
+        .map_err(|error| error.with_position(e.pos().0))?;
+    if expr.any(&mut |part| matches!(part, Raw::Unplanned(..))) {
+        return Err(SqlError::unsupported("a subquery here").with_position(e.pos().0));
+    }
+    lower(expr)?
+        .eval(&EvalCtx { env: info.env, params: params.values, outer: &[], slots: &[] }, &[])
+}
+
+/// Evaluates an expression without columns, parameters or subqueries, and does not cast it.
+pub fn eval_constant(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    e: &ast::Expr,
+    clause: &'static str,
+) -> Result<Datum> {
+    let mut analyzer = Analyzer::new(info, catalog, Vec::new());
+    let typed = analyzer.expr(&mut Scope::default(), e, Clause::Plain(clause))?;
+    let expr = typed.expr;
+    if expr.has(|it| matches!(it, raw::Unplanned::Subquery(_))) {
+        return Err(
+            SqlError::unsupported(format!("a subquery in {clause}")).with_position(e.pos().0)
+        );
+    }
+    lower(expr)?.eval(&EvalCtx { env: info.env, params: &[], outer: &[], slots: &[] }, &[])
+}
+
+impl<'a> Analyzer<'a> {
+    fn statement(
+        &mut self,
+        statement: &ast::Statement,
+    ) -> Result<(StatementPlan, Option<Vec<Column>>)> {
+        match statement {
+            ast::Statement::Query(query) => self.top_level(|this| {
+                let relation = this.top_query(query)?;
+                Ok((StatementPlan::Query(this.finish(relation.plan)), Some(relation.columns)))
+            }),
+            ast::Statement::Insert(insert) => self.top_level(|this| this.insert(insert)),
+            ast::Statement::Update(update) => self.top_level(|this| this.update(update)),
+            ast::Statement::Delete(delete) => self.top_level(|this| this.delete(delete)),
+            ast::Statement::Explain(explain) => {
+                let (plan, _) = self.statement(&explain.statement)?;
+                let columns = vec![Column::new("info", SqlType::Text)];
+                let plan = match plan {
+                    // The session puts the named statement in its place.
+                    plan if matches!(*explain.statement, ast::Statement::Execute(_)) => plan,
+                    plan if !explain.analyze => StatementPlan::Explain(plan.explain(None)),
+                    StatementPlan::Utility
+                    | StatementPlan::Explain(_)
+                    | StatementPlan::ExplainAnalyze(_) => {
+                        return Err(SqlError::unsupported("EXPLAIN ANALYZE of this statement")
+                            .with_hint("It takes a query, INSERT, UPSERT, UPDATE or DELETE."));
+                    }
+                    plan => StatementPlan::ExplainAnalyze(Box::new(plan)),
+                };
+                Ok((plan, Some(columns)))
+            }
+            _ => Ok((StatementPlan::Utility, None)),
+        }
+    }
+
+    /// Combines a root plan with the uncorrelated subqueries collected so far.
+    fn finish(&mut self, root: Plan) -> crate::physical::QueryPlan {
+        self.taken_slots += self.slots.len();
+        let (slots, locks) = (std::mem::take(&mut self.slots), self.locks);
+        crate::physical::QueryPlan { slots, root, locks, locks_rows: self.locks_rows }
+    }
+
+    /// Resolves the target table of an INSERT, UPDATE or DELETE.
+    fn writable_table(&mut self, name: &ast::ObjectName) -> Result<(ResolvedTable<'a>, Place)> {
+        // A WITH query does not hide the target.
+        let ctes = std::mem::take(&mut self.ctes);
+        let relation = self.lookup(name);
+        self.ctes = ctes;
+        match relation? {
+            NamedRelation::Table(view, _) if view.is_view() => Err(view_write_error(view.name())),
+            NamedRelation::Table(table, database) => {
+                self.uses.insert(TableUse { table: table.id(), writes: true });
+                Ok((table, database))
+            }
+            NamedRelation::Virtual(table) => Err(SqlError::new(
+                SqlState::WRONG_OBJECT_TYPE,
+                format!("\"{}\" is a virtual table and cannot be changed", table.name),
+            )),
+            NamedRelation::Sequence(_) => Err(SqlError::new(
+                SqlState::WRONG_OBJECT_TYPE,
+                format!("cannot change sequence \"{}\"", name.last().value),
+            )),
+            NamedRelation::Cte(_) => Err(SqlError::new(
+                SqlState::UNDEFINED_TABLE,
+                format!(
+                    "relation \"{}\" cannot be the target of a modifying statement",
+                    name.last().value
+                ),
+            )),
+        }
+    }
+
+    fn lookup(&mut self, name: &ast::ObjectName) -> Result<NamedRelation<'a>> {
+        if let [only] = name.parts.as_slice()
+            && let Some(relation) = self.cte(only)?
+        {
+            return Ok(NamedRelation::Cte(relation));
+        }
+        let relation = lookup_except(self.info, self.snapshot, name, self.new_table)?;
+        self.uses.extend(relation.id().map(|table| TableUse { table, writes: false }));
+        Ok(relation)
+    }
+
+    /// Resolves a column reference in `scope`, then in the outer queries.
+    fn resolve_column(&mut self, scope: &mut Scope, reference: &ast::ColumnRef) -> Result<Typed> {
+        self.bind(|it| it.names.extend([reference.column().value.clone()]));
+        if let Some(at) = find_column(scope, reference)?
+            && let Some(column) = scope.columns.get_mut(at)
+        {
+            column.used = true;
+            if let Some(bindings) = self.bindings.as_mut().filter(|_| self.outer_queries.is_empty())
+            {
+                bindings.add_row_column(reference, column);
+            }
+            return Ok(Typed { expr: Raw::Column(at), spec: column.spec });
+        }
+        let depth = self.outer_queries.len();
+        for index in (0..depth).rev() {
+            let Some(frame) = self.outer_queries.get_mut(index) else { break };
+            let Some(at) = find_column(&frame.scope, reference)? else { continue };
+            let Some(column) = frame.scope.columns.get_mut(at) else { break };
+            column.used = true;
+            if let Some(bindings) = self.bindings.as_mut().filter(|_| index == 0) {
+                bindings.add_row_column(reference, column);
+            }
+            let spec = column.spec;
+            if !frame.columns.contains(&at) {
+                frame.columns.push(at);
+            }
+            for frame in self.outer_queries.iter_mut().skip(index) {
+                frame.correlated = true;
+            }
+            self.check_stored_qualifier(scope, reference, index)?;
+            return Ok(Typed { expr: Raw::Outer { level: depth - index, column: at }, spec });
+        }
+        Err(undefined_column(scope, reference))
+    }
+
+    /// Records the need for SELECT on those of `columns` that the statement has referred to.
+    fn need_reads(&mut self, columns: &[ScopeColumn]) {
+        for (table, at) in columns.iter().filter(|it| it.used).filter_map(|it| it.origin.as_ref()) {
+            let column = table.columns.get(*at).map(|it| it.id);
+            self.needs.add_relation((self.run_as, table.id, SELECT), column);
+        }
+    }
+
+    /// Updates the bindings, if they are being kept.
+    fn bind(&mut self, update: impl FnOnce(&mut Bindings)) {
+        if let Some(bindings) = &mut self.bindings {
+            update(bindings);
+        }
+    }
+
+    /// Returns a parameter reference, with the type inferred for it so far.
+    fn param(&mut self, number: u16, pos: ast::Pos) -> Result<Typed> {
+        let index = usize::from(number).checked_sub(1);
+        let known = index.and_then(|i| self.params.get(i)).copied();
+        match (index, known) {
+            (Some(i), Some(ty)) => Ok(Typed::new(Raw::Param(i), ty.unwrap_or(SqlType::Unknown))),
+            _ => Err(SqlError::new(
+                SqlState::UNDEFINED_PARAMETER,
+                format!("there is no parameter ${number}"),
+            )
+            .with_position(pos.0)),
+        }
+    }
+
+    /// Coerces an expression to a type, using only the casts that `context` allows.
+    fn coerce(
+        &mut self,
+        typed: Typed,
+        to: TypeSpec,
+        context: crdb_value::cast::CastContext,
+    ) -> Result<Raw> {
+        if let Some(value) = self.bind_literal(&typed, to.ty)? {
+            return Ok(value);
+        }
+        coerce(&mut self.params, &self.info.env.format, typed, to, context)
+    }
+
+    /// Returns the position of NULL in a sort key. By default it is the smallest value in
+    /// CockroachDB's dialect, and the largest in PostgreSQL's.
+    fn nulls_first(&self, key: &ast::OrderBy) -> bool {
+        key.nulls_first.unwrap_or(key.descending == (self.info.env.dialect == Dialect::PostgreSql))
+    }
+
+    fn sort_key(&self, key: &ast::OrderBy, expr: Expr) -> SortKey {
+        SortKey { expr, descending: key.descending, nulls_first: self.nulls_first(key) }
+    }
+
+    fn coerce_implicit(&mut self, typed: Typed, to: SqlType) -> Result<Raw> {
+        self.coerce(typed, TypeSpec::plain(to), crdb_value::cast::CastContext::Implicit)
+    }
+}

@@ -1,0 +1,216 @@
+//! Analysis of window functions and of the WINDOW clause.
+
+use crdb_sql_expr::func::agg;
+use crdb_sqlfront::ast;
+use crdb_value::cast::CastContext;
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
+
+use super::Analyzer;
+use super::call::undefined;
+use super::frame::windowing_error;
+use super::raw::{Raw, Typed, Unplanned, WindowCall, lower_all};
+use super::scope::{Clause, Scope};
+use super::select::Stage;
+use super::types::common_type;
+use crate::physical::{Plan, WindowFunction};
+
+/// A resolved call: the function, its argument types and its result type.
+type Signature = (WindowFunction, Vec<SqlType>, SqlType);
+
+fn resolve(name: &str, types: &[SqlType]) -> Result<Signature> {
+    use SqlType::{Float8, Int4, Int8, Unknown};
+    use WindowFunction as F;
+    let Some(function) = F::named(name) else {
+        if !agg::is_aggregate(name) {
+            crdb_sql_expr::func::resolve(name, types)?;
+            let message = format!(
+                "OVER specified, but {name} is not a window function nor an aggregate function"
+            );
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+        }
+        let (kind, takes, result) =
+            agg::resolve(name, types).ok_or_else(|| undefined(name, types))?;
+        let arg_type = takes.first().copied().unwrap_or(Unknown);
+        return Ok((F::Aggregate { kind, arg_type, result }, takes, result));
+    };
+    let is_count = |ty: &SqlType| ty.is_int() || *ty == Unknown;
+    let common = |types: &[SqlType]| common_type(name, types);
+    let (takes, result) = match (function, types) {
+        (F::Ranking(_), []) => (Vec::new(), Int8),
+        (F::PercentRank | F::CumeDist, []) => (Vec::new(), Float8),
+        (F::Ntile, [n]) if is_count(n) => (vec![Int4], Int4),
+        (F::Lag | F::Lead | F::FirstValue | F::LastValue, [value]) => {
+            common(&[*value]).map(|ty| (vec![ty], ty))?
+        }
+        (F::Lag | F::Lead | F::NthValue, [value, n]) if is_count(n) => {
+            common(&[*value]).map(|ty| (vec![ty, Int8], ty))?
+        }
+        (F::Lag | F::Lead, [value, n, default]) if is_count(n) => {
+            common(&[*value, *default]).map(|ty| (vec![ty, Int8, ty], ty))?
+        }
+        _ => return Err(undefined(name, types)),
+    };
+    Ok((function, takes, result))
+}
+
+/// Fails for the clauses of a call that only a plain aggregate accepts.
+fn check_clauses(call: &ast::FunctionCall, name: &str) -> Result<()> {
+    let refused = [
+        (call.distinct, "DISTINCT in a window function"),
+        (!call.order_by.is_empty(), "ORDER BY in the arguments of a window function"),
+        (!call.within_group.is_empty(), "WITHIN GROUP"),
+        (call.filter.is_some() && !agg::is_aggregate(name), "FILTER without an aggregate"),
+    ];
+    let refused = refused.into_iter().find(|(is_present, _)| *is_present);
+    refused.map_or(Ok(()), |(_, feature)| Err(SqlError::unsupported(feature)))
+}
+
+impl Analyzer<'_> {
+    pub(super) fn window_call(
+        &mut self,
+        scope: &mut Scope,
+        call: &ast::FunctionCall,
+        name: &str,
+        clause: Clause,
+    ) -> Result<Typed> {
+        check_clauses(call, name)?;
+        let spec = match &call.over {
+            Some(ast::WindowClause::Spec(spec)) => merge_with_base(scope, spec)?,
+            Some(ast::WindowClause::Named(name)) => named_window(scope, name)?.clone(),
+            None => {
+                let message = format!("window function {name} requires an OVER clause");
+                return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+            }
+        };
+        if self.in_aggregate {
+            let message = "aggregate function calls cannot contain window function calls";
+            return Err(SqlError::new(SqlState::GROUPING_ERROR, message));
+        }
+        let (function, mut operands, result) = self.window_arguments(scope, call, name, clause)?;
+        let before = (self.terms, self.window_terms);
+        let exprs = spec.partition_by.iter().chain(spec.order_by.iter().map(|key| &key.expr));
+        // A named window is out of scope in its own keys, or the analysis would never end.
+        let windows = std::mem::take(&mut scope.windows);
+        let keys: Result<Vec<Typed>> = exprs.map(|key| self.expr(scope, key, clause)).collect();
+        scope.windows = windows;
+        let (keys, partitioning) = (keys?, spec.partition_by.len());
+        let order_types: Vec<SqlType> = keys.iter().skip(partitioning).map(Typed::ty).collect();
+        let frame = spec.frame.as_ref().map(|it| self.frame(it, &order_types)).transpose()?;
+        self.count_window_terms(before)?;
+        let mut order = vec![(false, true); partitioning];
+        order.extend(spec.order_by.iter().map(|key| (key.descending, self.nulls_first(key))));
+        operands.extend(keys.into_iter().map(|key| key.expr));
+        if let Some(filter) = &call.filter {
+            operands.push(self.condition(scope, filter, clause, "FILTER")?);
+        }
+        let (filtered, frame) = (call.filter.is_some(), frame.unwrap_or_default());
+        let call = Box::new(WindowCall { function, partitioning, order, filtered, frame });
+        Ok(Typed { expr: Raw::Unplanned(Unplanned::Window(call), operands), spec: result })
+    }
+
+    /// Counts the terms that were analyzed since the counters had these values. Each use of a named
+    /// window repeats its analysis, so nested ones would take exponential time without a limit.
+    fn count_window_terms(&mut self, (terms, window_terms): (usize, usize)) -> Result<()> {
+        self.window_terms = window_terms + (self.terms - terms);
+        let limit = self.info.limits.window_terms;
+        if self.window_terms <= limit {
+            return Ok(());
+        }
+        let message = format!("the windows of the statement have more than {limit} terms");
+        Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, message)
+            .with_hint("Compute the keys of the windows in a subquery."))
+    }
+
+    fn window_arguments(
+        &mut self,
+        scope: &mut Scope,
+        call: &ast::FunctionCall,
+        name: &str,
+        clause: Clause,
+    ) -> Result<(WindowFunction, Vec<Raw>, TypeSpec)> {
+        let args = match &call.args {
+            ast::FunctionArgs::List(args) => self.exprs(scope, args, clause)?,
+            ast::FunctionArgs::Star if name == "count" => {
+                let (kind, ty) = (agg::AggKind::CountRows, SqlType::Int8);
+                let count = WindowFunction::Aggregate { kind, arg_type: ty, result: ty };
+                return Ok((count, Vec::new(), TypeSpec::plain(ty)));
+            }
+            ast::FunctionArgs::Star => Vec::new(),
+        };
+        let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
+        let (function, takes, result) = resolve(name, &types)?;
+        // The type modifier of a record names its fields.
+        let record = args.first().map(|arg| arg.spec).filter(|_| result == SqlType::Record);
+        let args = args.into_iter().zip(takes);
+        let args =
+            args.map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(ty), CastContext::Assignment));
+        Ok((function, args.collect::<Result<_>>()?, record.unwrap_or(TypeSpec::plain(result))))
+    }
+}
+
+/// Adds the windows of a WINDOW clause to the scope.
+pub(super) fn define_windows(
+    scope: &mut Scope,
+    windows: &[(ast::Ident, ast::WindowSpec)],
+) -> Result<()> {
+    for (name, spec) in windows {
+        let spec = merge_with_base(scope, spec)?;
+        if scope.windows.insert(name.value.clone(), spec).is_some() {
+            let message = format!("window \"{}\" is already defined", name.value);
+            return Err(windowing_error(message).with_position(name.pos.0));
+        }
+    }
+    Ok(())
+}
+
+fn named_window<'a>(scope: &'a Scope, name: &ast::Ident) -> Result<&'a ast::WindowSpec> {
+    scope.windows.get(&name.value).ok_or_else(|| {
+        let message = format!("window \"{}\" does not exist", name.value);
+        SqlError::new(SqlState::UNDEFINED_OBJECT, message).with_position(name.pos.0)
+    })
+}
+
+/// Returns a window with the clauses that it inherits.
+fn merge_with_base(scope: &Scope, spec: &ast::WindowSpec) -> Result<ast::WindowSpec> {
+    let Some(name) = &spec.base else { return Ok(spec.clone()) };
+    let (base, shown) = (named_window(scope, name)?, &name.value);
+    let refusal = if !spec.partition_by.is_empty() {
+        format!("cannot override PARTITION BY clause of window \"{shown}\"")
+    } else if !spec.order_by.is_empty() && !base.order_by.is_empty() {
+        format!("cannot override ORDER BY clause of window \"{shown}\"")
+    } else if base.frame.is_some() {
+        format!("cannot copy window \"{shown}\" because it has a frame clause")
+    } else {
+        return Ok(ast::WindowSpec {
+            base: None,
+            partition_by: base.partition_by.clone(),
+            order_by: [base.order_by.as_slice(), &spec.order_by].concat(),
+            frame: spec.frame.clone(),
+        });
+    };
+    Err(windowing_error(refusal).with_position(name.pos.0))
+}
+
+/// Plans each window function of `exprs` as an appended column, and replaces the call with it.
+pub(super) fn plan_windows(mut stage: Stage, exprs: &mut [Raw]) -> Result<Stage> {
+    let mut windows = Vec::new();
+    for e in exprs {
+        e.rewrite_down(&mut |part| {
+            let Raw::Unplanned(Unplanned::Window(call), operands) = part else { return Ok(false) };
+            windows.push((**call).clone().plan(lower_all(std::mem::take(operands))?));
+            *part = Raw::Column(stage.width + windows.len() - 1);
+            Ok(true)
+        })?;
+    }
+    for window in windows {
+        let is_sorted = matches!(&stage.plan, Plan::Window { window: last, .. } if last.keys == window.keys)
+            || stage.plan.order().satisfies(&window.keys);
+        let mut input = Box::new(stage.plan);
+        if !is_sorted {
+            input = Box::new(Plan::Sort { input, keys: window.keys.clone() });
+        }
+        let plan = Plan::Window { input, window: Box::new(window) };
+        stage = Stage { plan, width: stage.width + 1 };
+    }
+    Ok(stage)
+}

@@ -1,0 +1,244 @@
+//! Analysis of WITH queries (CTEs), including recursive ones and writes. Each reference to a
+//! query copies its plan.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use crdb_sqlfront::ast;
+use crdb_value::{Result, SqlError, SqlState, SqlType};
+
+use super::Analyzer;
+use super::query::resolve_unknown_types;
+use super::scope::{Clause, Cte, Relation};
+use super::write::Output;
+use crate::physical::{Column, Plan, Recursive, StagedPart, StagedPlan, StatementPlan};
+
+impl Analyzer<'_> {
+    /// Analyzes a whole statement with `analyze`, and adds the writes of its WITH clause.
+    pub(super) fn top_level(
+        &mut self,
+        analyze: impl FnOnce(&mut Self) -> Result<Output>,
+    ) -> Result<Output> {
+        self.is_top_level = true;
+        let (plan, columns) = analyze(self)?;
+        let Some(mut parts) = self.staged.take() else { return Ok((plan, columns)) };
+        parts.push(staged_part(plan, None));
+        Ok((StatementPlan::Staged(Box::new(StagedPlan { parts })), columns))
+    }
+
+    /// Brings the CTEs of a WITH clause into scope. Returns true if the caller must pop `ctes`.
+    pub(super) fn with(&mut self, with: Option<&ast::With>) -> Result<bool> {
+        let is_top_level = std::mem::take(&mut self.is_top_level);
+        let Some(with) = with else { return Ok(false) };
+        self.ctes.push(HashMap::new());
+        for cte in &with.ctes {
+            let analyzed = match &cte.statement {
+                ast::DataStatement::Query(query) => {
+                    self.with_query(query, &cte.alias, with.recursive)
+                }
+                _ if is_top_level => self.with_write(cte, with.recursive),
+                _ => Err(SqlError::new(
+                    SqlState::FEATURE_NOT_SUPPORTED,
+                    "WITH clause containing a data-modifying statement must be at the top level",
+                )
+                .with_position(cte.alias.name.pos.0)),
+            };
+            match (analyzed, self.ctes.last_mut()) {
+                (Ok(query), Some(frame)) => {
+                    let name = &cte.alias.name;
+                    if frame.insert(name.value.clone(), query).is_some() {
+                        self.ctes.pop();
+                        let message =
+                            format!("WITH query name \"{}\" specified more than once", name.value);
+                        return Err(SqlError::new(SqlState::DUPLICATE_ALIAS, message)
+                            .with_position(name.pos.0));
+                    }
+                }
+                (Err(error), _) => {
+                    self.ctes.pop();
+                    return Err(error);
+                }
+                (Ok(_), None) => {
+                    return Err(SqlError::internal("the stack of WITH scopes is empty"));
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Analyzes an INSERT, UPDATE or DELETE in WITH. It runs once, before the main statement.
+    fn with_write(&mut self, cte: &ast::Cte, recursive: bool) -> Result<Cte> {
+        let itself = Cte::SelfReference { work_table: None, depth: 0 };
+        let name = cte.alias.name.value.clone();
+        self.ctes.push(HashMap::from_iter(recursive.then_some((name, itself))));
+        let analyzed = match &cte.statement {
+            ast::DataStatement::Insert(insert) => self.insert(insert),
+            ast::DataStatement::Update(update) => self.update(update),
+            ast::DataStatement::Delete(delete) => self.delete(delete),
+            ast::DataStatement::Query(_) => Err(SqlError::internal("a query is not a write")),
+        };
+        self.ctes.pop();
+        let (plan, columns) = analyzed?;
+        self.shared += 1;
+        let number = self.shared;
+        self.staged.get_or_insert_default().push(staged_part(plan, Some(number)));
+        let Some(columns) = columns else { return Ok(Cte::NoRows) };
+        // The executor provides the rows, so the plan inside never runs.
+        let plan = Plan::Shared { number, plan: Arc::new(Plan::Values(Vec::new())) };
+        let mut relation = Relation { plan, columns };
+        rename(&mut relation, &cte.alias)?;
+        Ok(Cte::Query { relation, reads_at: None })
+    }
+
+    /// Analyzes one CTE. If it is volatile or locks rows, it is materialized, so that it runs only
+    /// once however often it is referenced.
+    fn with_query(
+        &mut self,
+        query: &ast::Query,
+        alias: &ast::TableAlias,
+        recursive: bool,
+    ) -> Result<Cte> {
+        let known: Vec<bool> = self.outer_queries.iter().map(|frame| frame.correlated).collect();
+        self.outer_queries.iter_mut().for_each(|frame| frame.correlated = false);
+        let before = (std::mem::take(&mut self.volatile), std::mem::take(&mut self.locks));
+        let relation =
+            if recursive { self.recursive_query(query, alias) } else { self.query(query) };
+        let reads = self.outer_queries.iter().any(|frame| frame.correlated);
+        for (frame, known) in self.outer_queries.iter_mut().zip(known) {
+            frame.correlated |= known;
+        }
+        let once = self.volatile || self.locks;
+        self.volatile |= before.0;
+        self.locks |= before.1;
+        let mut relation = relation?;
+        resolve_unknown_types(&mut self.params, &mut relation)?;
+        rename(&mut relation, alias)?;
+        // Inside a recursive CTE it may read the work table, which changes in every iteration.
+        let recurs = self
+            .ctes
+            .iter()
+            .flat_map(HashMap::values)
+            .any(|it| matches!(it, Cte::SelfReference { .. }));
+        if once && !reads && !recurs {
+            self.shared += 1;
+            relation.plan = Plan::Shared { number: self.shared, plan: Arc::new(relation.plan) };
+        }
+        Ok(Cte::Query { relation, reads_at: reads.then_some(self.outer_queries.len()) })
+    }
+
+    /// Analyzes a CTE of WITH RECURSIVE, which need not reference itself.
+    fn recursive_query(&mut self, query: &ast::Query, alias: &ast::TableAlias) -> Result<Relation> {
+        let (name, depth) = (&alias.name.value, self.outer_queries.len());
+        let itself =
+            |work_table| HashMap::from([(name.clone(), Cte::SelfReference { work_table, depth })]);
+        let bare = query.with.is_none()
+            && query.order_by.is_empty()
+            && query.limit.is_none()
+            && query.offset.is_none()
+            && query.locking.is_empty();
+        self.ctes.push(itself(None));
+        let (ast::QueryBody::SetOp { op: op @ ast::SetOp::Union, all, left, right, pos }, true) =
+            (&query.body, bare)
+        else {
+            let relation = self.query(query);
+            self.ctes.pop();
+            return relation;
+        };
+        let first = self.body(left);
+        self.ctes.pop();
+        let mut first = first?;
+        resolve_unknown_types(&mut self.params, &mut first)?;
+        rename(&mut first, alias)?;
+        // Later iterations keep the types of the first, but not its lengths and precisions.
+        let columns: Vec<Column> =
+            first.columns.iter().map(|it| Column::new(&it.name, it.ty)).collect();
+        self.shared += 1;
+        let number = self.shared;
+        self.ctes.push(itself(Some(Relation {
+            plan: Plan::WorkTable(number),
+            columns: columns.clone(),
+        })));
+        let step = self.body(right);
+        let recurs = matches!(
+            self.ctes.pop().and_then(|mut it| it.remove(name)),
+            Some(Cte::SelfReference { work_table: None, .. })
+        );
+        let step = step?;
+        if !recurs || step.columns.len() != columns.len() {
+            return self.set_op(*op, *all, first, step, *pos);
+        }
+        let types: Vec<SqlType> = columns.iter().map(|column| column.ty).collect();
+        let recursive =
+            Recursive { number, first: first.plan, step: self.convert(step, &types)?, all: *all };
+        Ok(Relation { plan: Plan::Recursive(Box::new(recursive)), columns })
+    }
+
+    /// Resolves a name to a CTE, if one is in scope.
+    pub(super) fn cte(&mut self, name: &ast::Ident) -> Result<Option<Relation>> {
+        match self.ctes.iter_mut().rev().find_map(|frame| frame.get_mut(&name.value)) {
+            None => Ok(None),
+            Some(Cte::NoRows) => {
+                let message =
+                    format!("WITH query \"{}\" does not have a RETURNING clause", name.value);
+                Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                    .with_position(name.pos.0))
+            }
+            Some(Cte::Query { relation, reads_at }) => {
+                let mut relation = relation.clone();
+                // The CTE's outer references are relative to its definition, so skip the subqueries
+                // entered since.
+                if let Some(at) = *reads_at {
+                    self.outer_queries
+                        .iter_mut()
+                        .skip(at.saturating_sub(1))
+                        .for_each(|frame| frame.correlated = true);
+                    relation.plan = Plan::Enclosing {
+                        input: Box::new(relation.plan),
+                        levels: self.outer_queries.len() - at,
+                    };
+                }
+                Ok(Some(relation))
+            }
+            Some(Cte::SelfReference { work_table, depth }) => {
+                let in_from = self
+                    .outer_queries
+                    .iter()
+                    .skip(*depth)
+                    .all(|it| it.clause == Clause::Plain("FROM"));
+                work_table.take().filter(|_| in_from).map(Some).ok_or_else(|| {
+                    let message =
+                        format!("invalid recursive reference to query \"{}\"", name.value);
+                    SqlError::new(SqlState::INVALID_RECURSION, message)
+                        .with_hint("Reference it only once, in the FROM clause after UNION.")
+                        .with_position(name.pos.0)
+                })
+            }
+        }
+    }
+}
+
+fn staged_part(mut plan: StatementPlan, number: Option<usize>) -> StagedPart {
+    let query = match &mut plan {
+        StatementPlan::Query(query) => Some(query),
+        StatementPlan::Insert(insert) => Some(&mut insert.query),
+        StatementPlan::Update(update) => Some(&mut update.query),
+        StatementPlan::Delete(delete) => Some(&mut delete.query),
+        _ => None,
+    };
+    let slots = query.map(|query| std::mem::take(&mut query.slots)).unwrap_or_default();
+    StagedPart { slots, plan, number }
+}
+
+fn rename(relation: &mut Relation, alias: &ast::TableAlias) -> Result<()> {
+    if alias.columns.len() > relation.columns.len() {
+        return Err(SqlError::new(
+            SqlState::INVALID_COLUMN_REFERENCE,
+            format!("WITH query \"{}\" has fewer columns than the names given", alias.name.value),
+        )
+        .with_position(alias.name.pos.0));
+    }
+    for (column, name) in relation.columns.iter_mut().zip(&alias.columns) {
+        column.name.clone_from(&name.value);
+    }
+    Ok(())
+}

@@ -1,0 +1,471 @@
+//! Analysis of INSERT, UPSERT, and the assignments and RETURNING of all writes.
+
+use std::sync::Arc;
+
+use crdb_sql_catalog::acl::{INSERT, UPDATE};
+use crdb_sql_catalog::{ColumnDesc, IdentityKind, RunAs, TableDesc};
+use crdb_sql_expr::Expr;
+use crdb_sqlfront::ast;
+use crdb_value::cast::CastContext;
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
+
+use super::Analyzer;
+use super::conflict::use_arbiter_columns;
+use super::index::parse_stored;
+use super::raw::{Raw, Typed, lower};
+use super::row_security::PolicyUse;
+use super::rules::Changes;
+use super::scope::{Clause, Relation, Scope, rename_scope, table_scope};
+use crate::physical::{Column, ColumnDefault, Conflict, InsertPlan, Plan, StatementPlan};
+
+/// The plan of a statement, and its result columns.
+pub(super) type Output = (StatementPlan, Option<Vec<Column>>);
+/// The expressions and output columns of an optional RETURNING clause.
+type Returning = (Option<Vec<Expr>>, Option<Vec<Column>>);
+
+fn undefined_column(table: &TableDesc, name: &ast::Ident) -> SqlError {
+    SqlError::new(
+        SqlState::UNDEFINED_COLUMN,
+        format!("column \"{}\" of relation \"{}\" does not exist", name.value, table.name),
+    )
+    .with_position(name.pos.0)
+}
+
+/// Resolves a target column to its index.
+pub(super) fn target(table: &TableDesc, name: &ast::Ident) -> Result<usize> {
+    table.column_index(&name.value).ok_or_else(|| undefined_column(table, name))
+}
+
+/// Resolves the columns of an INSERT, which without a list are all that `*` stands for.
+fn insert_targets(insert: &ast::Insert, table: &TableDesc) -> Result<Vec<usize>> {
+    if insert.columns.is_empty() {
+        let columns = table.columns.iter().enumerate();
+        return Ok(columns.filter(|(_, it)| !it.hidden).map(|(at, _)| at).collect());
+    }
+    let mut targets = Vec::new();
+    for name in &insert.columns {
+        let at = target(table, name)?;
+        if targets.contains(&at) {
+            return Err(SqlError::new(
+                SqlState::DUPLICATE_COLUMN,
+                format!("column \"{}\" specified more than once", name.value),
+            )
+            .with_position(name.pos.0));
+        }
+        targets.push(at);
+    }
+    Ok(targets)
+}
+
+/// Lists the ids of the columns at these positions.
+pub(super) fn column_ids<'a>(
+    table: &'a TableDesc,
+    positions: impl IntoIterator<Item = &'a usize>,
+) -> impl Iterator<Item = u32> {
+    positions.into_iter().filter_map(|at| table.columns.get(*at)).map(|it| it.id)
+}
+
+fn type_mismatch_error(column: &ColumnDesc, found: SqlType) -> SqlError {
+    SqlError::new(
+        SqlState::DATATYPE_MISMATCH,
+        format!(
+            "column \"{}\" is of type {} but expression is of type {found}",
+            column.name, column.spec.ty
+        ),
+    )
+    .with_column(&column.name)
+    .with_hint("You will need to rewrite or cast the expression.")
+}
+
+impl Analyzer<'_> {
+    /// Applies an assignment cast to a column's type.
+    fn assign(&mut self, typed: Typed, column: &ColumnDesc) -> Result<Raw> {
+        let found = typed.ty();
+        self.coerce(typed, column.spec, CastContext::Assignment).map_err(|e| {
+            if e.code == SqlState::DATATYPE_MISMATCH {
+                type_mismatch_error(column, found)
+            } else {
+                e
+            }
+        })
+    }
+
+    /// Analyzes the DEFAULT expression of a column of `table`, if it has one.
+    fn default_expr(&mut self, table: &TableDesc, column: &ColumnDesc) -> Result<Option<Raw>> {
+        let Some(text) = &column.default else { return Ok(None) };
+        self.default_sequences.clone_from(&column.sequences);
+        // The ALTER TABLE that adds a column has checked the sequences that it is bound to.
+        self.draws_freely = column.identity.is_some() || !column.is_public();
+        let home = self.home;
+        self.home = home.or(Some(table.database));
+        let typed = self.expr(
+            &mut Scope::default(),
+            &parse_stored(text)?,
+            Clause::Plain("DEFAULT expressions"),
+        );
+        self.default_sequences.clear();
+        (self.draws_freely, self.home) = (false, home);
+        Ok(Some(self.assign(typed?, column)?))
+    }
+
+    fn plan_default(
+        &mut self,
+        table: &TableDesc,
+        column: &ColumnDesc,
+    ) -> Result<Option<ColumnDefault>> {
+        let Some(mut value) = self.default_expr(table, column)? else { return Ok(None) };
+        let mut calls = Vec::new();
+        self.extract_subqueries(&mut value, 0, &mut calls)?;
+        Ok(Some(ColumnDefault { calls, value: lower(value)?, owner: None }))
+    }
+
+    /// Plans a column's default for rows that give no value. That of a column which the statement
+    /// cannot name runs as the table's owner.
+    pub(super) fn column_default(
+        &mut self,
+        table: &TableDesc,
+        column: &ColumnDesc,
+    ) -> Result<Option<ColumnDefault>> {
+        if column.is_public() {
+            self.plan_default(table, column)
+        } else {
+            self.owner_default(table, column)
+        }
+    }
+
+    /// Plans a default that runs as the table's owner, whose rights its calls check themselves.
+    pub(super) fn owner_default(
+        &mut self,
+        table: &TableDesc,
+        column: &ColumnDesc,
+    ) -> Result<Option<ColumnDefault>> {
+        let needs = std::mem::take(&mut self.needs);
+        let default = self.plan_default(table, column);
+        self.needs = needs;
+        Ok(default?.map(|it| ColumnDefault { owner: Some(table.acl.owner()), ..it }))
+    }
+
+    pub(super) fn insert(&mut self, insert: &ast::Insert) -> Result<Output> {
+        if insert.fills_new_table {
+            self.new_table = Some(self.writable_table(&insert.table)?.0.id());
+        }
+        let scoped = self.with(insert.with.as_ref())?;
+        let result = self.insert_inner(insert);
+        if scoped {
+            self.ctes.pop();
+        }
+        result
+    }
+
+    fn insert_inner(&mut self, insert: &ast::Insert) -> Result<Output> {
+        let (table, database) = self.writable_table(&insert.table)?;
+        // The creator of a table needs no USAGE on its schema to fill it.
+        let run_as = if insert.fills_new_table { RunAs::Invoker } else { self.run_as };
+        let table = Arc::clone(table.require(&mut self.needs, run_as, INSERT));
+        let targets = insert_targets(insert, &table)?;
+        let named = !insert.columns.is_empty();
+        let (query, targets) = self.insert_source(&table, &insert.source, targets, named)?;
+        let ignored = identity_overrides(insert, &table, &targets)?;
+        let mut sources = vec![None; table.columns.len()];
+        for (i, at) in targets.iter().enumerate() {
+            if let Some(source) = sources.get_mut(*at).filter(|_| !ignored.contains(at)) {
+                *source = Some(i);
+            }
+        }
+        let mut defaults = Vec::with_capacity(table.columns.len());
+        for (column, source) in table.columns.iter().zip(&sources) {
+            defaults.push(if source.is_some() {
+                None
+            } else {
+                self.column_default(&table, column)?
+            });
+        }
+        let conflict = self.conflict(insert, &table, &database)?;
+        self.needs.add_relation((run_as, table.id, INSERT), column_ids(&table, &targets));
+        let updated: Vec<usize> = match &conflict {
+            Conflict::Fail | Conflict::DoNothing => Vec::new(),
+            Conflict::Upsert { .. } => (0..table.columns.len())
+                .filter(|at| table.declared_key().iter().all(|part| part.column != *at))
+                .collect(),
+            Conflict::DoUpdate { sets, .. } => sets.iter().map(|(at, _)| *at).collect(),
+        };
+        let changes = Changes { inserts: true, ..Changes::update(&table, updated.iter().copied()) };
+        let rules = self.write_rules(&table, changes)?;
+        let (resolves_primary_key, arbiters) = self.arbiters(insert, &rules.target)?;
+        let mut scope = table_scope(&table, &database);
+        rename_scope(&mut scope, insert.alias.as_ref());
+        let (returning, columns) = self.write_returning(&mut scope, &insert.returning)?;
+        if insert.upsert || insert.on_conflict.as_ref().is_some_and(|on| on.target.is_some()) {
+            use_arbiter_columns(&mut scope, &rules.target, resolves_primary_key, &arbiters);
+        }
+        let reads = self.reads_target(&table, &scope);
+        let new_checks = self.policy_checks(&table, &PolicyUse::INSERTED.with_reads(reads))?;
+        let mut conflict_checks = [Vec::new(), Vec::new()];
+        if matches!(conflict, Conflict::Upsert { .. } | Conflict::DoUpdate { .. }) {
+            // An UPSERT keeps the values of the columns that it does not name.
+            let keeps = matches!(conflict, Conflict::Upsert { whole: false });
+            let set = updated.iter().filter(|at| !keeps || targets.contains(at));
+            self.needs.add_relation((run_as, table.id, UPDATE), column_ids(&table, set));
+            conflict_checks = [
+                self.policy_checks(&table, &PolicyUse::UPDATE.with_reads(true))?,
+                self.policy_checks(&table, &PolicyUse::UPDATED.with_reads(true))?,
+            ];
+        }
+        // Last, because ON CONFLICT and RETURNING may add subqueries.
+        let query = self.finish(query);
+        let plan = InsertPlan {
+            table,
+            rules,
+            query,
+            sources,
+            defaults,
+            conflict,
+            resolves_primary_key,
+            arbiters,
+            new_checks,
+            conflict_checks,
+            returning,
+        };
+        Ok((StatementPlan::Insert(Box::new(plan)), columns))
+    }
+
+    /// Plans the rows to insert, with each value cast to its column's type.
+    fn insert_source(
+        &mut self,
+        table: &Arc<TableDesc>,
+        source: &ast::InsertSource,
+        mut targets: Vec<usize>,
+        named: bool,
+    ) -> Result<(Plan, Vec<usize>)> {
+        let query = match source {
+            ast::InsertSource::DefaultValues => return Ok((Plan::one_row(), Vec::new())),
+            ast::InsertSource::Query(query) => query,
+        };
+        let bare_values = query.with.is_none()
+            && query.order_by.is_empty()
+            && query.limit.is_none()
+            && query.offset.is_none();
+        if let (ast::QueryBody::Values(values), true) = (&query.body, bare_values) {
+            let width = values.rows.first().map_or(0, Vec::len);
+            check_width(width, &mut targets, named)?;
+            let mut rows = Vec::with_capacity(values.rows.len());
+            for row in &values.rows {
+                if row.len() != width {
+                    return Err(SqlError::syntax("VALUES lists must all be the same length"));
+                }
+                let row = self.insert_row(table, row, &targets)?;
+                rows.push(self.lower_values(row)?);
+            }
+            return Ok((Plan::Values(rows), targets));
+        }
+        let mut relation = self.query(query)?;
+        check_width(relation.columns.len(), &mut targets, named)?;
+        let wanted = targets.iter().filter_map(|at| table.columns.get(*at)).map(|c| c.spec.ty);
+        super::query::infer_param_types(&mut self.params, &mut relation, wanted)?;
+        let Relation { plan, columns } = relation;
+        let mut exprs = Vec::new();
+        let mut plain = true;
+        for (i, (at, column)) in targets.iter().zip(&columns).enumerate() {
+            let Some(desc) = table.columns.get(*at) else { continue };
+            let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
+            let typed = Typed { expr: Raw::Column(i), spec };
+            let expr = self.assign(typed, desc)?;
+            plain = plain && expr == Raw::Column(i);
+            exprs.push(lower(expr)?);
+        }
+        let plan = if plain { plan } else { Plan::Project { input: Box::new(plan), exprs } };
+        Ok((plan, targets))
+    }
+
+    fn insert_row(
+        &mut self,
+        table: &TableDesc,
+        row: &[ast::Expr],
+        targets: &[usize],
+    ) -> Result<Vec<Raw>> {
+        let mut out = Vec::with_capacity(row.len());
+        for (e, at) in row.iter().zip(targets) {
+            let Some(column) = table.columns.get(*at) else { continue };
+            out.push(if matches!(e, ast::Expr::Default(_)) {
+                self.default_expr(table, column)?.unwrap_or(Raw::Const(Datum::Null))
+            } else {
+                let typed = self.expr(&mut Scope::default(), e, Clause::Plain("VALUES"))?;
+                self.assign(typed, column).map_err(|error| {
+                    if error.fields().position.is_some() {
+                        error
+                    } else {
+                        error.with_position(e.pos().0)
+                    }
+                })?
+            });
+        }
+        Ok(out)
+    }
+
+    pub(super) fn assignments(
+        &mut self,
+        table: &TableDesc,
+        scope: &mut Scope,
+        assignments: &[ast::Assignment],
+    ) -> Result<Vec<(usize, Raw)>> {
+        let mut sets: Vec<(usize, Raw)> = Vec::new();
+        for ast::Assignment { target: names, value } in assignments {
+            let (names, values) = match names {
+                ast::AssignmentTarget::Column(name) => {
+                    (std::slice::from_ref(name), vec![self.assigned_value(scope, value)?])
+                }
+                ast::AssignmentTarget::Columns(names) => {
+                    (names.as_slice(), self.assigned_row(scope, value, names.len())?)
+                }
+            };
+            for (name, value) in names.iter().zip(values) {
+                let at = target(table, name)?;
+                if sets.iter().any(|(s, _)| *s == at) {
+                    let message = format!("multiple assignments to same column \"{}\"", name.value);
+                    return Err(SqlError::syntax(message).with_position(name.pos.0));
+                }
+                let column = table.columns.get(at).ok_or_else(|| undefined_column(table, name))?;
+                let expr = match value {
+                    None => self.default_expr(table, column)?.unwrap_or(Raw::Const(Datum::Null)),
+                    Some(_) if is_generated_always(column) => {
+                        return Err(generated_always_error(
+                            format!("column \"{}\" can only be updated to DEFAULT", column.name),
+                            column,
+                        ));
+                    }
+                    Some(typed) => self.assign(typed, column)?,
+                };
+                sets.push((at, expr));
+            }
+        }
+        Ok(sets)
+    }
+
+    /// Analyzes the value of an assignment. Returns `None` for DEFAULT, which needs the column.
+    fn assigned_value(&mut self, scope: &mut Scope, e: &ast::Expr) -> Result<Option<Typed>> {
+        if matches!(e, ast::Expr::Default(_)) {
+            return Ok(None);
+        }
+        self.expr(scope, e, Clause::Plain("UPDATE")).map(Some)
+    }
+
+    /// Like [`Self::assigned_value`], for the right side of `(a, b) = ...` with `width` columns.
+    fn assigned_row(
+        &mut self,
+        scope: &mut Scope,
+        e: &ast::Expr,
+        width: usize,
+    ) -> Result<Vec<Option<Typed>>> {
+        let mut values = Vec::new();
+        match e {
+            ast::Expr::Row(items, _) => {
+                for item in items {
+                    let is_star = matches!(item, ast::Expr::Field { field, .. } if field.value == ast::ALL_FIELDS);
+                    match self.assigned_value(scope, item)? {
+                        Some(record) if is_star => {
+                            values.extend(self.fields(record)?.into_iter().map(|(_, it)| Some(it)));
+                        }
+                        value => values.push(value),
+                    }
+                }
+            }
+            // The parser does not keep the parentheses of `(a) = (1)`.
+            _ if width == 1 => values.push(self.assigned_value(scope, e)?),
+            ast::Expr::Subquery(query, _) => {
+                let fields = self.row_subquery(scope, query, Clause::Plain("UPDATE"))?;
+                values.extend(fields.into_iter().map(Some));
+            }
+            _ => {
+                let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
+                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                    .with_position(e.pos().0));
+            }
+        }
+        if values.len() != width {
+            let message = "number of columns does not match number of values";
+            return Err(SqlError::syntax(message).with_position(e.pos().0));
+        }
+        Ok(values)
+    }
+
+    /// Records the need for SELECT on the columns that a write refers to, and returns whether it
+    /// reads its `table`, whose columns come first in `scope`.
+    pub(super) fn reads_target(&mut self, table: &TableDesc, scope: &Scope) -> bool {
+        self.need_reads(&scope.columns);
+        scope.columns.iter().take(table.columns.len()).any(|column| column.used)
+    }
+
+    pub(super) fn write_returning(
+        &mut self,
+        scope: &mut Scope,
+        list: &[ast::SelectItem],
+    ) -> Result<Returning> {
+        if list.is_empty() {
+            return Ok((None, None));
+        }
+        let (exprs, columns) = self.returning(scope, list)?;
+        Ok((Some(exprs), Some(columns)))
+    }
+}
+
+fn is_generated_always(column: &ColumnDesc) -> bool {
+    column.identity == Some(IdentityKind::Always) || column.generated.is_some()
+}
+
+fn generated_always_error(message: String, column: &ColumnDesc) -> SqlError {
+    let kind = match column.generated {
+        Some(_) => "a generated column",
+        None => "an identity column defined as GENERATED ALWAYS",
+    };
+    SqlError::new(SqlState::GENERATED_ALWAYS, message)
+        .with_detail(format!("Column \"{}\" is {kind}.", column.name))
+}
+
+/// Checks the values that an INSERT gives for identity and generated columns, and returns the
+/// columns whose values are ignored.
+fn identity_overrides(
+    insert: &ast::Insert,
+    table: &TableDesc,
+    targets: &[usize],
+) -> Result<Vec<usize>> {
+    let is_default = |nth: usize| match &insert.source {
+        ast::InsertSource::Query(query) => {
+            let ast::QueryBody::Values(values) = &query.body else { return false };
+            values.rows.iter().all(|row| matches!(row.get(nth), Some(ast::Expr::Default(_))))
+        }
+        ast::InsertSource::DefaultValues => true,
+    };
+    let mut ignored = Vec::new();
+    for (nth, at) in targets.iter().enumerate() {
+        let is_special = |it: &&ColumnDesc| it.identity.is_some() || it.generated.is_some();
+        let Some(column) = table.columns.get(*at).filter(|it| is_special(it) && !is_default(nth))
+        else {
+            continue;
+        };
+        let message = format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
+        match insert.overriding {
+            _ if column.generated.is_some() => return Err(generated_always_error(message, column)),
+            Some(ast::Overriding::UserValue) => ignored.push(*at),
+            None if column.identity == Some(IdentityKind::Always) => {
+                return Err(generated_always_error(message, column)
+                    .with_hint("Use OVERRIDING SYSTEM VALUE to override."));
+            }
+            _ => {}
+        }
+    }
+    Ok(ignored)
+}
+
+fn check_width(found: usize, targets: &mut Vec<usize>, named: bool) -> Result<()> {
+    if found > targets.len() {
+        return Err(SqlError::syntax("INSERT has more expressions than target columns"));
+    }
+    if found < targets.len() {
+        if named {
+            return Err(SqlError::syntax("INSERT has more target columns than expressions"));
+        }
+        // Without a column list, the remaining columns get their defaults.
+        targets.truncate(found);
+    }
+    Ok(())
+}

@@ -1,0 +1,71 @@
+//! The keys of one index, in the form that constraints and lookups need.
+
+use std::sync::Arc;
+
+use crdb_keys::{Span, layout};
+use crdb_sql_catalog::{IndexLayout, KeyColumn, RowPartitions, TableDesc};
+use crdb_sql_expr::Expr;
+
+/// A secondary index with its expressions analyzed. They read a row of the table.
+#[derive(Debug)]
+pub struct IndexPlan {
+    pub layout: IndexLayout,
+    /// The expressions in the key, in key order.
+    pub expressions: Vec<Expr>,
+    /// The condition of a partial index.
+    pub predicate: Option<Expr>,
+    pub partitions: Arc<RowPartitions>,
+}
+
+/// The keys of an index: one of several prefixes, followed by the key columns.
+#[derive(Clone, Copy)]
+pub(super) struct KeySpace<'a> {
+    pub(super) table: &'a TableDesc,
+    /// The secondary index, or `None` for the primary index.
+    pub(super) index: Option<&'a IndexPlan>,
+    /// Whether the implicit columns of the primary index count as part of the prefix.
+    pub(super) fans_out: bool,
+}
+
+impl<'a> KeySpace<'a> {
+    /// Returns the prefixes in key order.
+    pub(super) fn prefixes(self) -> Vec<Vec<u8>> {
+        match self.index {
+            Some(index) => index.layout.prefixes.clone(),
+            None if self.fans_out => self.table.declared_key_prefixes(),
+            None => vec![layout::index_prefix(self.table.id, self.table.primary.id)],
+        }
+    }
+
+    pub(super) fn prefix_count(self) -> usize {
+        match self.index {
+            Some(index) => index.layout.prefixes.len(),
+            None if self.fans_out => self.table.primary.partitioning.prefixes.len(),
+            None => 1,
+        }
+    }
+
+    /// Returns the key columns that follow a prefix.
+    pub(super) fn columns(self) -> &'a [KeyColumn] {
+        match self.index {
+            Some(index) => &index.layout.key,
+            None if self.fans_out => self.table.declared_key(),
+            None => &self.table.primary.key,
+        }
+    }
+
+    /// Returns the value of each key column as an expression over the table's row.
+    pub(super) fn key(self) -> Vec<Expr> {
+        let computed = |column: usize| {
+            self.index?.expressions.get(column.checked_sub(self.table.columns.len())?).cloned()
+        };
+        let columns = self.columns().iter();
+        columns.map(|part| computed(part.column).unwrap_or(Expr::Column(part.column))).collect()
+    }
+
+    /// Returns the span of the whole index.
+    pub(super) fn span(self) -> Span {
+        let id = self.index.map_or(self.table.primary.id, |index| index.layout.desc.id);
+        layout::index_span(self.table.id, id)
+    }
+}

@@ -1,0 +1,152 @@
+//! Prepared statements, and the description of their result columns.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use crdb_settings::Dialect;
+use crdb_sql_catalog::{CatalogData, DescState, PlanNeeds, SearchPath, TableUse};
+use crdb_sqlfront::Parsed;
+use crdb_value::{DateOrder, SqlType};
+use parking_lot::Mutex;
+
+use super::StatementPlan;
+
+/// A column of a result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Column {
+    /// The column's name.
+    pub name: String,
+    /// The column's type.
+    pub ty: SqlType,
+    /// Type modifier, -1 for none.
+    pub typmod: i32,
+    /// The OID of the table that the column comes from, or 0.
+    pub table_oid: u32,
+    /// The column's number in that table, or 0.
+    pub attribute: i16,
+}
+
+impl Column {
+    /// Creates a column that does not come from a table.
+    pub fn new(name: impl Into<String>, ty: SqlType) -> Self {
+        Self { name: name.into(), ty, typmod: -1, table_oid: 0, attribute: 0 }
+    }
+}
+
+/// The session settings on which analysis depends.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct PlanSettings {
+    pub database: String,
+    pub search_path: Arc<SearchPath>,
+    pub dialect: Dialect,
+    /// Constants are folded during analysis, and some text forms depend on this and the next
+    /// fields.
+    pub zone: String,
+    pub extra_float_digits: i32,
+    pub date_order: DateOrder,
+    pub iso_intervals: bool,
+    pub escape_bytes: bool,
+}
+
+/// A plan, with the catalog version and settings for which it is valid.
+#[derive(Clone, Debug)]
+pub struct CachedPlan {
+    /// The catalog version.
+    pub version: u64,
+    pub settings: Arc<PlanSettings>,
+    pub statement: StatementPlan,
+    pub tables: PlanTables,
+}
+
+/// The tables that a plan uses, and the privileges that it needs.
+#[derive(Clone, Debug, Default)]
+pub struct PlanTables {
+    /// Whether one of them has an audit setting in the plan's catalog.
+    pub is_audited: bool,
+    /// The uses, sorted.
+    pub uses: Arc<[TableUse]>,
+    /// The needs. Sessions share plans, so each execution checks them.
+    pub needs: PlanNeeds,
+    /// The newest catalog version that changed one of the tables.
+    pub modified: u64,
+    /// For each table that is offline, the catalog version that took it offline.
+    pub offline: Vec<u64>,
+    /// The ids of the tables that an ALTER TABLE has paused.
+    pub paused: Vec<u64>,
+    /// The newest target of a write that is still in the state `Creating`.
+    pub creating: Option<u64>,
+}
+
+impl PlanTables {
+    pub fn new(
+        catalog: &CatalogData,
+        uses: BTreeSet<TableUse>,
+        needs: PlanNeeds,
+        plan: &StatementPlan,
+    ) -> Self {
+        let targets = plan.writes().map(|rules| &rules.target.table);
+        let target =
+            targets.filter(|it| it.state == DescState::Creating).max_by_key(|it| it.modified);
+        let tables = || uses.iter().filter_map(|it| catalog.table_by_id(it.table));
+        let offline = uses.iter().filter_map(|it| catalog.offline_table_of(it.table));
+        let needed = needs.relations().filter_map(|(id, _)| catalog.table_by_id(id));
+        let is_audited = tables().chain(needed).any(|table| table.acl.audited.is_some());
+        Self {
+            is_audited,
+            modified: tables().map(|table| table.modified).max().unwrap_or(0),
+            offline: offline.map(|table| table.modified).collect(),
+            paused: tables().filter(|table| table.is_paused()).map(|table| table.id).collect(),
+            creating: target.map(|table| table.id),
+            needs,
+            uses: uses.into_iter().collect(),
+        }
+    }
+}
+
+/// A statement's text without its constants, under which its statistics are kept.
+#[derive(Debug)]
+pub struct Fingerprint {
+    pub text: String,
+    pub hash: u64,
+}
+
+/// An analyzed statement, whose parameter types and result columns are known.
+#[derive(Debug)]
+pub struct Prepared {
+    /// The statement.
+    pub parsed: Arc<Parsed>,
+    /// Types of `$1`, `$2`, ...
+    pub param_types: Vec<SqlType>,
+    /// Columns of the result; none for a statement that returns no rows.
+    pub columns: Option<Arc<[Column]>>,
+    /// The newest plan; replaced when the catalog or the session's settings have changed.
+    pub plan: Mutex<Arc<CachedPlan>>,
+    /// The client's original text, if `parsed` is only its template.
+    pub sent: Option<Arc<str>>,
+    /// Whether `plan` is of another catalog version than `param_types`.
+    pub is_replanned: AtomicBool,
+    /// Set by the first execution.
+    pub fingerprint: OnceLock<Arc<Fingerprint>>,
+}
+
+impl Prepared {
+    pub fn plan(&self) -> Arc<CachedPlan> {
+        Arc::clone(&self.plan.lock())
+    }
+
+    pub fn replace_plan(&self, plan: Arc<CachedPlan>) {
+        if plan.version != self.plan().version {
+            self.is_replanned.store(true, Ordering::Release);
+        }
+        let old = std::mem::replace(&mut *self.plan.lock(), plan);
+        drop(old);
+    }
+}
+
+/// The unnamed statement of a connection.
+pub struct UnnamedStatement {
+    pub prepared: Arc<Prepared>,
+    /// The types that the client has given.
+    pub param_oids: Vec<u32>,
+}

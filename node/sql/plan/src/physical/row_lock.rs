@@ -1,0 +1,36 @@
+//! The locks that a scan takes on its rows.
+
+/// The lock that a scan takes on each row that it returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RowLock {
+    /// Whether the lock is exclusive. A shared lock blocks only writers.
+    pub exclusive: bool,
+    pub wait: LockWait,
+}
+
+/// The wait policy for a row that another transaction has locked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LockWait {
+    /// Wait for the lock.
+    Block,
+    /// Fail the statement.
+    Fail,
+    /// Skip the row.
+    Skip,
+}
+
+impl RowLock {
+    /// The lock that a statement takes on the rows that it is about to change.
+    pub const WRITE: Self = Self { exclusive: true, wait: LockWait::Block };
+
+    /// Combines two locks into the stronger mode and the stricter wait policy.
+    pub fn and(self, other: Option<Self>) -> Self {
+        let Some(other) = other else { return self };
+        let wait = match (self.wait, other.wait) {
+            (LockWait::Fail, _) | (_, LockWait::Fail) => LockWait::Fail,
+            (LockWait::Skip, _) | (_, LockWait::Skip) => LockWait::Skip,
+            _ => LockWait::Block,
+        };
+        Self { exclusive: self.exclusive || other.exclusive, wait }
+    }
+}

@@ -1,0 +1,247 @@
+//! CREATE, ALTER and DROP TYPE. Each takes one catalog version, because no change of an enum
+//! changes the stored form of a value.
+
+use std::collections::BTreeSet;
+
+use crdb_keys::layout;
+use crdb_settings::Version;
+use crdb_sql_catalog::acl::{CREATE, ObjectKind};
+use crdb_sql_catalog::enums::EnumValue;
+use crdb_sql_catalog::{Access, CatalogData, EnumDesc, Rights, duplicate_type};
+use crdb_sql_plan::analyze::{display_name, find_enum, new_name, undefined_type};
+use crdb_sql_runtime::context::SessionInfo;
+use crdb_sqlfront::ast::{self, LabelPlace, TypeAction, TypeStatement};
+use crdb_value::enums::{FIRST_ENUM_OID, key_between};
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::SchemaChanger;
+use super::change::Change;
+use super::table_edits::TableEdits;
+use super::views::unless_missing;
+
+/// The maximum size of a label, which is that of a name.
+const LABEL_BYTES: usize = 63;
+
+impl Change {
+    /// Allocates the id of a new enum, and the OID of its array type.
+    pub fn take_enum_id(&mut self) -> u64 {
+        loop {
+            let id = self.take_id();
+            if id >= FIRST_ENUM_OID.into() && id.is_multiple_of(2) {
+                self.take_id();
+                return id;
+            }
+        }
+    }
+
+    pub(super) fn remove_enum(&mut self, ty: &EnumDesc) {
+        self.writes.push((layout::descriptor_key(ty.id), None));
+    }
+
+    pub(super) fn put_enum(&mut self, ty: &EnumDesc) {
+        self.writes.push((layout::descriptor_key(ty.id), Some(ty.encode_descriptor())));
+    }
+}
+
+fn check_label(label: &str) -> Result<()> {
+    if label.len() <= LABEL_BYTES && !label.contains('\0') {
+        return Ok(());
+    }
+    Err(SqlError::new(SqlState::INVALID_NAME, format!("invalid enum label \"{label}\""))
+        .with_detail(format!("Labels must be {LABEL_BYTES} bytes or less.")))
+}
+
+fn position(ty: &EnumDesc, label: &str) -> Result<usize> {
+    ty.position(label).ok_or_else(|| {
+        let message = format!("\"{label}\" is not an existing enum label");
+        SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
+    })
+}
+
+fn duplicate_label(label: &str) -> SqlError {
+    SqlError::new(SqlState::DUPLICATE_OBJECT, format!("enum label \"{label}\" already exists"))
+}
+
+/// Whether a new type cannot have this name. In PostgreSQL every table is also a type.
+fn is_taken(catalog: &CatalogData, schema: u64, name: &str) -> bool {
+    let table = catalog.relation_id(schema, name).and_then(|id| catalog.table_by_id(id));
+    catalog.resolve_enum(schema, name).is_some() || table.is_some()
+}
+
+impl SchemaChanger {
+    /// Runs a statement about types, and returns the notices.
+    pub async fn change_types(
+        &self,
+        info: &SessionInfo,
+        statement: &TypeStatement,
+    ) -> Result<Vec<String>> {
+        if matches!(statement, TypeStatement::Create { .. }) {
+            self.node.require_version(Version::MIGRATIONS, "enums").await?;
+        }
+        self.edit_schema(info, &|edits, rights| match statement {
+            TypeStatement::Create { name, if_not_exists, labels } => {
+                self.create_enum(edits, (info, rights), name, *if_not_exists, labels)
+            }
+            TypeStatement::Alter { name, action } => {
+                let ty = find_enum(&info.env.path, edits.snapshot, name)?;
+                let ty = ty.ok_or_else(|| undefined_type(name))?;
+                edits.alter_enum(info, ty.check(rights, Access::Owner)?, action)
+            }
+            TypeStatement::Drop { names, if_exists, behavior } => {
+                let cascade = *behavior == ast::DropBehavior::Cascade;
+                edits.drop_types(info, rights, names, *if_exists, cascade)
+            }
+        })
+        .await
+    }
+
+    fn create_enum(
+        &self,
+        edits: &mut TableEdits<'_>,
+        (info, rights): (&SessionInfo, &Rights),
+        name: &ast::ObjectName,
+        if_not_exists: bool,
+        labels: &[String],
+    ) -> Result<()> {
+        let snapshot = edits.snapshot;
+        let name =
+            new_name(info.analysis(), snapshot, name)?.check(rights, Access::Privilege(CREATE))?;
+        if snapshot.is_temporary(name.schema) {
+            return Err(SqlError::unsupported("temporary types"));
+        }
+        if is_taken(snapshot, name.schema, &name.name) {
+            edits.notices.push(format!("type \"{}\" already exists, skipping", name.name));
+            return if if_not_exists { Ok(()) } else { Err(duplicate_type(&name.name)) };
+        }
+        let owner = rights.role()?;
+        let mut ty = EnumDesc {
+            id: edits.change.take_enum_id(),
+            acl: self.new_acl(snapshot, name.schema, ObjectKind::Type, owner)?,
+            database: name.database,
+            schema: name.schema,
+            name: name.name,
+            ..EnumDesc::default()
+        };
+        let mut seen = BTreeSet::new();
+        for label in labels {
+            if !seen.insert(label) {
+                // PostgreSQL leaves this to the unique index of `pg_enum`.
+                return Err(SqlError::new(
+                    SqlState::UNIQUE_VIOLATION,
+                    &duplicate_label(label).message,
+                ));
+            }
+            let end = ty.values.len();
+            edits.add_value(info, &mut ty, end, label)?;
+        }
+        edits.change.put_enum(&ty);
+        Ok(())
+    }
+}
+
+impl TableEdits<'_> {
+    fn add_value(
+        &mut self,
+        info: &SessionInfo,
+        ty: &mut EnumDesc,
+        at: usize,
+        label: &str,
+    ) -> Result<()> {
+        check_label(label)?;
+        let max = info.node.limits.enum_values;
+        if ty.values.len() >= max {
+            let message = format!("an enum can have at most {max} values");
+            return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
+        }
+        let key = |at: usize| ty.values.get(at).map(|it| it.key.as_slice());
+        let key = key_between(at.checked_sub(1).and_then(key), key(at), label);
+        let oid = u32::try_from(self.change.take_id()).unwrap_or(u32::MAX);
+        ty.values.insert(at, EnumValue { oid, label: label.to_owned(), key });
+        Ok(())
+    }
+
+    fn alter_enum(
+        &mut self,
+        info: &SessionInfo,
+        old: &EnumDesc,
+        action: &TypeAction,
+    ) -> Result<()> {
+        let mut new = old.clone();
+        match action {
+            TypeAction::AddValue { label, if_not_exists, .. } if old.position(label).is_some() => {
+                let error = duplicate_label(label);
+                self.notices.push(format!("{}, skipping", error.message));
+                return if *if_not_exists { Ok(()) } else { Err(error) };
+            }
+            TypeAction::AddValue { label, place, .. } => {
+                let at = match place {
+                    LabelPlace::Last => old.values.len(),
+                    LabelPlace::Before(other) => position(old, other)?,
+                    LabelPlace::After(other) => position(old, other)? + 1,
+                };
+                self.add_value(info, &mut new, at, label)?;
+            }
+            TypeAction::RenameValue(from, to) => {
+                check_label(to)?;
+                let value = new.values.get_mut(position(old, from)?);
+                if old.position(to).is_some() {
+                    return Err(duplicate_label(to));
+                }
+                value.into_iter().for_each(|value| value.label.clone_from(to));
+                self.follow_labels(info, &new)?;
+            }
+            TypeAction::Rename(name) => {
+                new.name.clone_from(&name.value);
+                self.move_enum(&new)?;
+            }
+        }
+        self.change.put_enum(&new);
+        Ok(())
+    }
+
+    /// Adapts the tables of its database to the new name or schema of an enum.
+    pub(super) fn move_enum(&mut self, new: &EnumDesc) -> Result<()> {
+        if is_taken(self.snapshot, new.schema, &new.name) {
+            return Err(duplicate_type(&new.name));
+        }
+        self.follow_column_types(new);
+        let names = [self.snapshot.schema_name(new.schema).to_owned(), new.name.clone()];
+        self.follow_type_names(new.database, &|ty| (ty.id == new.id).then(|| names.clone()))
+    }
+
+    fn drop_types(
+        &mut self,
+        info: &SessionInfo,
+        rights: &Rights,
+        names: &[ast::ObjectName],
+        if_exists: bool,
+        cascade: bool,
+    ) -> Result<()> {
+        let mut seen = BTreeSet::new();
+        for name in names {
+            match unless_missing(find_enum(&info.env.path, self.snapshot, name), if_exists)?
+                .flatten()
+            {
+                Some(ty) if seen.insert(ty.id()) => {
+                    self.drop_enum(ty.check(rights, Access::Drop)?, cascade)?
+                }
+                Some(_) => {}
+                None if if_exists => {
+                    let name = display_name(name);
+                    self.notices.push(format!("type \"{name}\" does not exist, skipping"));
+                }
+                None => return Err(undefined_type(name)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops an enum. Without `cascade`, fails if a table or view that stays uses it.
+    pub(super) fn drop_enum(&mut self, ty: &EnumDesc, cascade: bool) -> Result<()> {
+        let object = format!("type {}", ty.ty());
+        self.drop_uses_in_tables(ty, &object, cascade)?;
+        self.drop_views_of(ty.id, &object, cascade)?;
+        self.change.remove_enum(ty);
+        Ok(())
+    }
+}

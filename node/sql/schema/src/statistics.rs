@@ -1,0 +1,145 @@
+//! Table statistics: ANALYZE, and their automatic refresh.
+//!
+//! A collection reads the whole table in chunks, without a common snapshot and without waiting for
+//! locks. The number of distinct values is estimated from their smallest hashes, in constant
+//! memory.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use crdb_keys::layout;
+use crdb_kv::{ReadOptions, TxnOptions};
+use crdb_proto::kv::WaitPolicy;
+use crdb_settings::AUTOMATIC_STATISTICS;
+use crdb_sql_catalog::elements::{ColumnStatistics, Statistics};
+use crdb_sql_catalog::encoding::{RowDecoder, is_key_type};
+use crdb_sql_catalog::{DescState, TableDesc};
+use crdb_sql_runtime::activity::CancelFlag;
+use crdb_sql_runtime::kv::{Batch, Reply, txn_error};
+use crdb_sql_runtime::yield_budget::YieldBudget;
+use crdb_value::{Datum, Result};
+
+use super::SchemaChanger;
+use super::change::{Change, Decision};
+
+/// A k-minimum-values sketch of a column.
+#[derive(Clone, Default)]
+struct Sketch {
+    smallest: BTreeSet<u64>,
+    nulls: u64,
+}
+
+impl Sketch {
+    fn add(&mut self, value: &Datum, size: usize) {
+        if value.is_null() {
+            self.nulls += 1;
+            return;
+        }
+        let mut hasher = DefaultHasher::new();
+        value.hash(&mut hasher);
+        let hash = hasher.finish();
+        let is_small =
+            self.smallest.len() < size || self.smallest.last().is_some_and(|last| hash < *last);
+        if is_small && self.smallest.insert(hash) && self.smallest.len() > size {
+            self.smallest.pop_last();
+        }
+    }
+
+    fn distinct(&self, size: usize) -> u64 {
+        match self.smallest.last().filter(|_| self.smallest.len() == size) {
+            None => self.smallest.len() as u64,
+            Some(last) => u64::try_from(((size as u128 - 1) << 64) / (u128::from(*last) + 1))
+                .unwrap_or(u64::MAX),
+        }
+    }
+}
+
+impl SchemaChanger {
+    /// Refreshes the statistics of the tables in which this node has changed many rows. The server
+    /// calls it every few seconds.
+    pub async fn refresh_statistics(&self) -> Result<()> {
+        let catalog = self.node.catalog().pin().await?.data();
+        let mut due = Vec::new();
+        self.node.changed_rows.lock().retain(|id, changed| {
+            let Some(table) = catalog.table_by_id(*id) else { return false };
+            let rows = table.elements.statistics.as_ref().map_or(0, |it| it.rows);
+            let is_due = *changed >= self.node.limits.statistics_changed_rows + rows / 5;
+            due.extend(is_due.then_some(table));
+            !is_due
+        });
+        for table in due.into_iter().filter(|_| self.node.settings.get(AUTOMATIC_STATISTICS)) {
+            self.analyze_table(table, &CancelFlag::new()).await?;
+        }
+        Ok(())
+    }
+
+    /// Collects and stores the statistics of a table.
+    pub async fn analyze_table(&self, table: &TableDesc, cancel: &CancelFlag) -> Result<()> {
+        let statistics = self.collect_statistics(table, cancel).await?;
+        let store = self.change_catalog(|snapshot, _| {
+            // The holder of a lock may be the session that runs ANALYZE.
+            let is_locked = snapshot.locks().any(|lock| lock.is_on(table.id));
+            let is_same = |it: &TableDesc| {
+                it.primary.id == table.primary.id && it.state != DescState::Dropping && !is_locked
+            };
+            let Some(mut table) =
+                snapshot.table_by_id(table.id).map(|it| TableDesc::clone(it)).filter(is_same)
+            else {
+                return Ok(Decision::Done(()));
+            };
+            // No statement has to wait for this, so `modified` stays.
+            table.elements.statistics = Some(statistics.clone());
+            let mut change = Change::new(snapshot);
+            change.put_table(&table);
+            Ok(Decision::Publish(change, ()))
+        });
+        store.await.map(drop)
+    }
+
+    async fn collect_statistics(
+        &self,
+        table: &TableDesc,
+        cancel: &CancelFlag,
+    ) -> Result<Statistics> {
+        let wanted: Vec<bool> =
+            table.columns.iter().map(|column| is_key_type(column.spec.ty)).collect();
+        let (decoder, size) = (RowDecoder::new(table, &wanted), self.node.limits.statistics_hashes);
+        let (mut sketches, mut rows, mut row) =
+            (vec![Sketch::default(); wanted.len()], 0, Vec::new());
+        let mut budget = YieldBudget::new(&self.node, cancel);
+        let mut spans = vec![layout::index_span(table.id, table.primary.id)];
+        while let Some(span) = spans.pop() {
+            let mut batch = Batch::new();
+            batch.scan(&span, self.node.limits.scan_rows, self.node.limits.scan_bytes, false);
+            let mut txn = self.node.txns.begin(TxnOptions {
+                read_only: true,
+                implicit: true,
+                ..TxnOptions::default()
+            });
+            let options =
+                ReadOptions { wait_policy: WaitPolicy::WaitSkip, ..ReadOptions::default() };
+            let read = txn.read(batch.into_requests(), options).await;
+            txn.rollback().await;
+            for pair in
+                (Reply { responses: read.map_err(txn_error)? }).page(0)?.into_rows(&mut spans)
+            {
+                budget.spend().await?;
+                decoder.decode_into(&mut row, &pair.key, &pair.value)?;
+                sketches.iter_mut().zip(&row).for_each(|(sketch, value)| sketch.add(value, size));
+                rows += 1;
+            }
+        }
+        let columns =
+            table.columns.iter().zip(sketches).filter(|(column, _)| is_key_type(column.spec.ty));
+        let columns = columns.map(|(column, sketch)| ColumnStatistics {
+            column: column.id,
+            distinct: sketch.distinct(size).min(rows - sketch.nulls),
+            nulls: sketch.nulls,
+        });
+        Ok(Statistics {
+            rows,
+            collected_nanos: self.node.clock.wall_nanos(),
+            columns: columns.collect(),
+        })
+    }
+}

@@ -1,0 +1,215 @@
+//! The wait between the steps of a schema change, for the transactions that use its tables at an
+//! older catalog version.
+//!
+//! A node is cleared if its liveness record shows no older version in use, if the record has
+//! expired, or if the node reports no such user. A node that cannot be asked, because it is
+//! unreachable or runs an old binary, is judged by its record alone.
+//!
+//! A statement that has ended may have left a batch in flight. So when all nodes are cleared, the
+//! wait raises the catalog version fence in the ranges of the tables, which refuse such a batch.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use crdb_keys::{NodeId, layout};
+use crdb_kv::{SendError, Txn};
+use crdb_liveness::{LivenessRecord, RECORD_VALIDITY};
+use crdb_proto::kv::FenceRequest;
+use crdb_proto::peer::CatalogUsersQuery;
+use crdb_settings::{CLUSTER_VERSION, Version};
+use crdb_sql_catalog::{LockMode, SchemaLock};
+use crdb_sql_runtime::kv::{Batch, sql};
+use crdb_sql_runtime::node::NodeRuntime;
+use crdb_value::{Result, SqlError, SqlState};
+use futures::future::join_all;
+
+use super::SchemaChanger;
+
+/// A wait for the users of tables at catalog versions before a given one.
+pub struct CatalogWait {
+    query: CatalogUsersQuery,
+    cleared: BTreeSet<NodeId>,
+    /// A version below which no live node uses any table, as of the last check.
+    floor: u64,
+}
+
+impl CatalogWait {
+    /// Creates a wait until every node knows `version`, which waits for no transaction.
+    pub fn new(version: u64) -> Self {
+        Self {
+            query: CatalogUsersQuery { version, ..Default::default() },
+            cleared: BTreeSet::new(),
+            floor: 0,
+        }
+    }
+
+    /// Creates a wait for the transactions that used a table before its lock was published, in a
+    /// way that the lock excludes.
+    pub(super) fn for_lock(lock: &SchemaLock) -> Self {
+        let only = |mode| (lock.mode() == mode).then_some(lock.object);
+        Self::new(lock.version).users_of(only(LockMode::All)).writers_of(only(LockMode::Writes))
+    }
+
+    /// Also waits for the transactions that read or write `tables`.
+    pub(super) fn users_of(mut self, tables: impl IntoIterator<Item = u64>) -> Self {
+        self.query.used_tables.extend(tables);
+        self
+    }
+
+    /// Also waits for the transactions that write `tables`.
+    pub(super) fn writers_of(mut self, tables: impl IntoIterator<Item = u64>) -> Self {
+        self.query.written_tables.extend(tables);
+        self
+    }
+
+    /// Checks once, and describes those that the wait is still for. If there are none, it raises
+    /// the fence.
+    pub(super) async fn blockers(&mut self, node: &NodeRuntime) -> Result<Vec<String>> {
+        let blockers = self.users(node).await?;
+        if blockers.is_empty() {
+            Box::pin(self.raise_fence(node, Bytes::new())).await?;
+        }
+        Ok(blockers)
+    }
+
+    /// Raises the fence once `kv` is the only user left, and lets `kv` pass it. Its writes must be
+    /// flushed, so that it has no one-phase commit that could pass later.
+    pub(super) async fn fence_others(mut self, node: &NodeRuntime, kv: &mut Txn) -> Result<()> {
+        self.floor = nodes_behind(node, self.query.version).await?.1;
+        for table in self.query.used_tables.iter().chain(&self.query.written_tables) {
+            kv.catalog_versions().pass_fence(*table, self.query.version);
+        }
+        Box::pin(self.raise_fence(node, kv.meta().id.clone())).await
+    }
+
+    /// Makes sure that no older write to the tables commits any more, except by `exempt_txn`.
+    async fn raise_fence(&self, node: &NodeRuntime, exempt_txn: Bytes) -> Result<()> {
+        let used: BTreeSet<u64> = self.query.used_tables.iter().copied().collect();
+        let written = self.query.written_tables.iter().copied().filter(|it| !used.contains(it));
+        let written: BTreeSet<u64> = written.collect();
+        if (used.is_empty() && written.is_empty()) || !has_fences(node).await? {
+            return Ok(());
+        }
+        let started = node.clock.wall_nanos();
+        let (version, floor) = (self.query.version, self.floor);
+        let mut fence = FenceRequest { version, floor, exempt_txn, ..FenceRequest::default() };
+        for (tables, covers_reads) in [(used, true), (written, false)] {
+            (fence.tables, fence.covers_reads) = (tables.into_iter().collect(), covers_reads);
+            let (sender, limits) = (&**node.txns.sender(), node.txns.limits());
+            while let Err(error) = crdb_kv::raise_fence(sender, &fence, limits).await {
+                if !matches!(error, SendError::Unavailable { .. } | SendError::Ambiguous { .. }) {
+                    return sql(Err(error));
+                }
+                // An unavailable range must not prevent DROP or TRUNCATE of its table.
+                let deadlines = RECORD_VALIDITY + 2 * node.clock.max_offset();
+                if node.catalog().elapsed_since(started) > deadlines {
+                    tracing::warn!(%error, "cannot fence a range; older writes have timed out");
+                    break;
+                }
+                node.catalog().pause(started).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::blockers`], but never raises the fence.
+    pub(super) async fn users(&mut self, node: &NodeRuntime) -> Result<Vec<String>> {
+        let (mut behind, floor) = nodes_behind(node, self.query.version).await?;
+        self.floor = floor;
+        behind.retain(|id| !self.cleared.contains(id));
+        let query = &self.query;
+        let ask = async |id: NodeId| match node.peers() {
+            _ if id == node.node_id => node.catalog().users(query).await.ok(),
+            Some(peers) => peers.catalog_users(id, query.clone()).await.ok(),
+            None => None,
+        };
+        let responses = join_all(behind.iter().copied().map(ask)).await;
+        let mut blockers = Vec::new();
+        for (id, users) in behind.into_iter().zip(responses) {
+            match users {
+                Some(users) if users.is_empty() => drop(self.cleared.insert(id)),
+                Some(users) => blockers.extend(users.iter().map(|user| format!("{user} on {id}"))),
+                None => blockers.push(format!("{id} to adopt catalog version {}", query.version)),
+            }
+        }
+        Ok(blockers)
+    }
+
+    /// Like [`Self::users`], without the session whose id is `own`.
+    pub(super) async fn blockers_except(
+        &mut self,
+        node: &NodeRuntime,
+        own: &str,
+    ) -> Result<Vec<String>> {
+        let mut blockers = self.users(node).await?;
+        blockers.retain(|blocker| !blocker.contains(own));
+        Ok(blockers)
+    }
+
+    /// Waits, and fails with 55P03 after `schema_change_wait`.
+    pub(super) async fn run(mut self, node: &NodeRuntime) -> Result<()> {
+        let started = node.clock.wall_nanos();
+        loop {
+            let blockers = self.blockers(node).await?;
+            if blockers.is_empty() {
+                return Ok(());
+            }
+            if node.catalog().elapsed_since(started) > node.limits.schema_change_wait {
+                return Err(waiting_error(&blockers).with_hint(
+                    "The schema change goes on in the background once these transactions have ended. \
+                     SHOW SESSIONS lists their sessions, and CANCEL SESSION ends one.",
+                ));
+            }
+            node.catalog().pause(started).await;
+        }
+    }
+}
+
+/// Returns the error for a schema change that timed out waiting for `blockers`.
+pub(super) fn waiting_error(blockers: &[String]) -> SqlError {
+    let message = format!("schema change is waiting for {}", blockers.join(", "));
+    SqlError::new(SqlState::LOCK_NOT_AVAILABLE, message)
+}
+
+impl SchemaChanger {
+    /// Makes all nodes apply the zone configurations of `version` without waiting for their poll.
+    pub async fn announce_zones(&self, version: u64) {
+        if let Some(peers) = self.node.peers() {
+            peers.adopt_catalog(version).await;
+        }
+    }
+}
+
+/// Whether the cluster version has the fence. Another node may have learned that first, and
+/// rely on it, so only the stored version can deny it.
+async fn has_fences(node: &NodeRuntime) -> Result<bool> {
+    if node.settings.get(CLUSTER_VERSION) >= Version::V0_2 {
+        return Ok(true);
+    }
+    let mut batch = Batch::new();
+    batch.get(layout::setting_key("version"));
+    let stored = sql(node.kv.send(batch, None, None).await)?.value(0)?;
+    let stored = stored.and_then(|it| std::str::from_utf8(&it).ok()?.parse::<Version>().ok());
+    Ok(stored >= Some(Version::V0_2))
+}
+
+/// Lists the nodes whose liveness records show a version before `version` in use, and returns
+/// the oldest of these versions. A node is ignored once its record has been expired for longer
+/// than the maximum clock offset.
+async fn nodes_behind(node: &NodeRuntime, version: u64) -> Result<(Vec<NodeId>, u64)> {
+    let mut batch = Batch::new();
+    batch.scan(&layout::liveness_record_span(), 0, 0, false);
+    let rows = sql(node.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
+    let (now, offset) = (node.clock.now(), crdb_keys::nanos(node.clock.max_offset()));
+    let (mut behind, mut floor) = (Vec::new(), version);
+    for row in rows {
+        let record = LivenessRecord::decode(&row.value)
+            .map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))?;
+        if now <= record.expiration.add_nanos(offset) && record.min_catalog_version_in_use < version
+        {
+            behind.push(record.node);
+            floor = floor.min(record.min_catalog_version_in_use);
+        }
+    }
+    Ok((behind, floor))
+}
