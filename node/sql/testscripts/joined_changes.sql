@@ -29,3 +29,11 @@ INSERT INTO u DEFAULT VALUES
 INSERT INTO u VALUES (3, 1) RETURNING 1 / 0
 
 SELECT * FROM u
+
+-- A second use of the target needs an alias.
+
+UPDATE u SET n = 7 FROM u
+
+DELETE FROM u AS x USING (SELECT 1) x
+
+UPDATE u AS x SET n = u.n FROM u WHERE u.id = x.id

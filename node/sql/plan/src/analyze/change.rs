@@ -12,6 +12,7 @@ use crdb_sqlfront::ast;
 use crdb_value::Result;
 
 use super::Analyzer;
+use super::from::check_aliases;
 use super::index::apply_hint;
 use super::raw::{Raw, lower};
 use super::row_security::PolicyUse;
@@ -59,6 +60,7 @@ impl Analyzer<'_> {
         let mut others = None;
         if !extra.is_empty() {
             let (plan, other_scope) = self.from(extra)?;
+            check_aliases(&scope, &other_scope)?;
             others = Some(plan);
             scope.columns.extend(other_scope.columns);
         }

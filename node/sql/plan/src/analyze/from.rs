@@ -488,7 +488,8 @@ fn apply_alias(scope: &mut Scope, alias: &ast::TableAlias) -> Result<()> {
     Ok(())
 }
 
-fn check_aliases(left: &Scope, right: &Scope) -> Result<()> {
+/// Fails if both sides have a table of the same name.
+pub(super) fn check_aliases(left: &Scope, right: &Scope) -> Result<()> {
     for r in &right.columns {
         let Some(table) = &r.table else { continue };
         let twice = left.columns.iter().any(|l| {
