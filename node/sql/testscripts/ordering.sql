@@ -63,3 +63,13 @@ SELECT g FROM generate_series(1, 9) g ORDER BY g OFFSET (1) ROWS FETCH FIRST (1 
 SELECT g FROM generate_series(1, 9) g ORDER BY g FETCH NEXT (SELECT 1 FETCH FIRST (1) ROW ONLY) ROW ONLY
 
 SELECT g FROM generate_series(1, 9) g ORDER BY g FETCH FIRST (2) ROWS WITH TIES
+
+-- Set-returning functions run after DISTINCT ON, if the rows are sorted by other keys.
+
+SELECT DISTINCT ON (g % 2) g, unnest(ARRAY['x', 'y']) FROM generate_series(1, 4) g ORDER BY g % 2, g DESC
+
+SELECT DISTINCT ON (1) g % 2 AS k, generate_series(2, g), count(*) OVER () FROM generate_series(1, 4) g ORDER BY 1, g
+
+SELECT DISTINCT ON (g) g, unnest(ARRAY['x', 'y']) FROM generate_series(1, 2) g ORDER BY g, 2 DESC
+
+SELECT DISTINCT ON (g) g, unnest(ARRAY['x', 'x']) FROM generate_series(1, 1) g

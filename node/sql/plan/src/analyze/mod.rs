@@ -16,6 +16,7 @@ mod constraint;
 mod context;
 mod conversion;
 mod create_view;
+mod distinct_on;
 mod early_needs;
 mod effects;
 mod enums;

@@ -7,6 +7,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 use super::Analyzer;
 use super::bindings::{record_pos, wildcard_pos};
 use super::call::function_name;
+use super::distinct_on::{check_distinct_on, distinct_input, expands_after_distinct};
 use super::effects::{can_sort_first, defer_guarded_subqueries, has_effects, scan_below_calls};
 use super::grouping_sets::GroupBy;
 use super::query::output_position;
@@ -360,18 +361,23 @@ impl Analyzer<'_> {
                 exprs.len() - 1
             })
         };
-        let keys: Vec<SortKey> = sort
+        let mut keys: Vec<SortKey> = sort
             .into_iter()
             .map(|(key, e)| self.sort_key(key, Expr::Column(column_of(e))))
             .collect();
-        let on =
+        let mut on =
             on.map(|on| on.into_iter().map(|e| Expr::Column(column_of(e))).collect::<Vec<_>>());
         if self.effects > 0 {
             defer_guarded_subqueries(&mut exprs)?;
         }
         let mut refs: Vec<&mut Raw> = exprs.iter_mut().collect();
         let (plan, grown) = self.plan_subqueries(stage.plan, stage.width, &mut refs)?;
-        let stage = plan_windows(Stage { plan, width: stage.width + grown }, &mut exprs)?;
+        let mut stage = plan_windows(Stage { plan, width: stage.width + grown }, &mut exprs)?;
+        if let Some(on) = on.take_if(|on| expands_after_distinct(&exprs, &keys, on)) {
+            let keys = std::mem::take(&mut keys);
+            stage.plan = distinct_input(stage.plan, stage.width, &mut exprs, keys, on)?;
+            stage.width += exprs.len();
+        }
         let mut plan = plan_srfs(stage.plan, stage.width, &mut exprs)?;
         let exprs = lower_all(exprs)?;
         let total = exprs.len();
@@ -426,25 +432,6 @@ pub(super) fn plan_srfs(mut plan: Plan, mut width: usize, exprs: &mut [Raw]) -> 
         width += calls.len();
         plan = Plan::ProjectSet { input: Box::new(plan), calls };
     }
-}
-
-/// Fails unless the DISTINCT ON expressions match the leading ORDER BY keys.
-fn check_distinct_on(on: &[Raw], sort: &[Raw], order_by: &[ast::OrderBy]) -> Result<()> {
-    let mut left: Vec<&Raw> = on.iter().collect();
-    for (key, written) in sort.iter().zip(order_by) {
-        if left.is_empty() {
-            break;
-        }
-        if !on.contains(key) {
-            return Err(SqlError::new(
-                SqlState::INVALID_COLUMN_REFERENCE,
-                "SELECT DISTINCT ON expressions must match initial ORDER BY expressions",
-            )
-            .with_position(written.expr.pos().0));
-        }
-        left.retain(|e| *e != key);
-    }
-    Ok(())
 }
 
 /// Fails if an ORDER BY name matches several different output columns.
