@@ -1,7 +1,7 @@
 //! AS OF SYSTEM TIME: evaluating its expression to a read timestamp.
 //!
-//! A historical statement is analyzed with the catalog of that time (`catalog::history`). It can
-//! read a table that was dropped since, but not one that was created since.
+//! A historical statement is analyzed with the catalog of that time (`catalog_cache::history`). It
+//! can read a table that was dropped since, but not one that was created since.
 
 use crdb_keys::{Timestamp, nanos};
 use crdb_kv::AsOf;
