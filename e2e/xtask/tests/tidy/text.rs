@@ -322,3 +322,18 @@ fn a_crate_has_one_integration_test_binary() {
         files.iter().filter(is_extra_binary).map(|file| file.path.display().to_string()).collect();
     none("integration tests are modules of tests/it/main.rs", &offences);
 }
+
+/// `test = false` saves a compilation of the library, but cargo then skips its tests silently.
+#[test]
+fn a_library_without_a_test_binary_has_no_tests() {
+    let files = files();
+    let manifests = files.iter().filter(|file| file.path.ends_with("Cargo.toml"));
+    let untested = manifests.filter(|file| file.text.contains("[lib]\ntest = false"));
+    let dirs: Vec<_> = untested.map(|file| file.path.with_file_name("src")).collect();
+    let offences = lines_that(
+        &files,
+        |file| dirs.iter().any(|dir| file.path.starts_with(dir)),
+        |line| ["#[test]", "#[tokio::test"].iter().any(|it| line.trim_start().starts_with(it)),
+    );
+    none("these tests would never run: remove `test = false`", &offences);
+}
