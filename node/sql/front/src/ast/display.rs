@@ -202,6 +202,7 @@ impl Expr {
                 let word = if quantified.all { "ALL" } else { "ANY" };
                 write!(f, "{} {} {word} (", Operand(&quantified.left), quantified.op)?;
                 match &quantified.over {
+                    Quantifier::Array(array @ Expr::Subquery(..)) => write!(f, "({array}))"),
                     Quantifier::Array(array) => write!(f, "{array})"),
                     Quantifier::Query(query) => write!(f, "{query})"),
                 }
@@ -480,6 +481,12 @@ impl Display for SelectItem {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             SelectItem::Expr { expr, alias: None } => expr.fmt(f),
+            // Without the parentheses, it would parse as a table's wildcard.
+            SelectItem::Expr { expr: Expr::Field { expr, field }, alias: Some(alias) }
+                if field.value == ALL_FIELDS =>
+            {
+                write!(f, "({expr}).* AS {alias}")
+            }
             SelectItem::Expr { expr, alias: Some(alias) } => write!(f, "{expr} AS {alias}"),
             SelectItem::Wildcard(_) => f.write_char('*'),
             SelectItem::QualifiedWildcard(name) => write!(f, "{name}.*"),

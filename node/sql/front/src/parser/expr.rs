@@ -220,7 +220,10 @@ impl Cursor<'_> {
     /// Parses `ANY (array or query)` and the like.
     fn quantified(&mut self, left: Expr, op: BinaryOp) -> Result<Expr> {
         let (pos, all) = (left.pos(), self.next().eq_ignore_ascii_case("ALL"));
-        let over = match self.at_subquery() {
+        // `ANY ((query))` is a subquery. With a third pair, releases read it as an array.
+        let is_wrapped =
+            |at| self.peek_nth(at) == Token::LParen && self.after_parens(at).token == Token::RParen;
+        let over = match self.at_nested_subquery() && !(is_wrapped(1) && is_wrapped(2)) {
             true => Quantifier::Query(self.subquery()?),
             false => Quantifier::Array(self.in_parens(Self::expr)?),
         };

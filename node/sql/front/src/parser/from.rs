@@ -190,7 +190,7 @@ impl Cursor<'_> {
     }
 
     /// Parses the optional column names of an alias.
-    pub(super) fn alias_columns(&mut self) -> Result<Vec<Ident>> {
+    fn alias_columns(&mut self) -> Result<Vec<Ident>> {
         if self.at(Token::LParen) { self.parenthesized(Self::any_ident) } else { Ok(Vec::new()) }
     }
 }

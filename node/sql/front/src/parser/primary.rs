@@ -35,6 +35,10 @@ impl Cursor<'_> {
         let pos = self.pos();
         let word = self.peek_word().unwrap_or_default();
         let rest: fn(&mut Self, Pos) -> Result<Expr> = match (word.as_str(), self.peek_nth(1)) {
+            // Releases accept a reserved word as the table of a wildcard.
+            (_, Token::Period) if self.peek_nth(2) == Token::Star => {
+                return Ok(Expr::Column(ColumnRef { parts: self.dotted_idents()? }));
+            }
             ("DEFAULT", _) => |_, pos| Ok(Expr::Default(pos)),
             ("CASE", _) => Self::case,
             ("CAST", _) => Self::cast,

@@ -4,8 +4,8 @@ use super::cursor::Cursor;
 use super::table_source;
 use crate::MAX_DEPTH;
 use crate::ast::{
-    Cte, DataStatement, Expr, Literal, LockStrength, LockWait, Locking, OrderBy, Query, QueryBody,
-    SetOp, TableAlias, Values, With,
+    Cte, DataStatement, Expr, Ident, Literal, LockStrength, LockWait, Locking, OrderBy, Query,
+    QueryBody, SetOp, TableAlias, Values, With,
 };
 use crate::error::{ParseError, Result};
 use crate::lexer::Token;
@@ -156,7 +156,10 @@ impl Cursor<'_> {
     }
 
     fn cte(&mut self) -> Result<Cte> {
-        let alias = TableAlias { name: self.ident()?, columns: self.alias_columns()? };
+        let name = self.ident()?;
+        let columns =
+            if self.at(Token::LParen) { self.parenthesized(Self::cte_column)? } else { Vec::new() };
+        let alias = TableAlias { name, columns };
         self.expect_word("AS")?;
         let materialized =
             self.eat_choice(&[(&["MATERIALIZED"], true), (&["NOT", "MATERIALIZED"], false)]);
@@ -164,6 +167,15 @@ impl Cursor<'_> {
         self.refuse(&["SEARCH"], "SEARCH in a recursive query")?;
         self.refuse(&["CYCLE"], "CYCLE in a recursive query")?;
         Ok(Cte { alias, materialized, statement })
+    }
+
+    /// Parses a column of a CTE. Releases accept a type after it, which has no effect.
+    fn cte_column(&mut self) -> Result<Ident> {
+        let name = self.any_ident()?;
+        if self.at(Token::Word) {
+            self.type_name()?;
+        }
+        Ok(name)
     }
 
     fn query_after(&mut self, with: Option<With>) -> Result<Box<Query>> {

@@ -93,11 +93,15 @@ impl Cursor<'_> {
             alias = Some(self.any_ident()?);
         }
         Ok(match expr {
-            // As in PostgreSQL, the alias of a wildcard has no effect.
             Expr::Field { expr, field } if field.value == ALL_FIELDS => match *expr {
+                // As in PostgreSQL, the alias of a table's wildcard has no effect.
                 Expr::Column(table) if starts_with_name => {
                     let parts = limit_parts(table.parts, OBJECT_PARTS_MAX)?;
                     SelectItem::QualifiedWildcard(ObjectName { parts })
+                }
+                // Releases have stored views in which `(record).* AS name` is one column.
+                row if alias.is_some() => {
+                    SelectItem::Expr { expr: Expr::Field { expr: Box::new(row), field }, alias }
                 }
                 row => SelectItem::ExprWildcard(row),
             },
