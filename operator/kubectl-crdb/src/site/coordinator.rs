@@ -104,6 +104,9 @@ fn spec_differences(a: &CrdbClusterSpec, b: &CrdbClusterSpec) -> Vec<String> {
         ("replication", a.replication != b.replication),
         ("databases", a.databases != b.databases),
         ("clusterSettings", a.cluster_settings != b.cluster_settings),
+        // A shorter delay may finalize an upgrade at once, which ends every site's rollback.
+        ("upgrade", a.upgrade.finalize_delay_seconds() != b.upgrade.finalize_delay_seconds()),
+        ("profile", a.profile != b.profile),
     ];
     let differing = fields.into_iter().filter(|(_, differs)| *differs);
     differing.map(|(field, _)| format!("spec.{field} differs")).collect()
@@ -204,6 +207,12 @@ mod tests {
         assert!(spec_differences(&pinned, &pinned).is_empty());
         let outdated = cluster_with("", "").spec;
         assert_eq!(spec_differences(&outdated, &pinned), ["spec.replication differs"]);
+    }
+
+    #[test]
+    fn a_handover_must_not_finalize_an_upgrade_that_is_held() {
+        let held = cluster_with("upgrade: {finalization: Manual}", "").spec;
+        assert_eq!(spec_differences(&cluster_with("", "").spec, &held), ["spec.upgrade differs"]);
     }
 
     #[test]
