@@ -313,9 +313,8 @@ fn check_name(
     existing: Option<&CrdbCluster>,
     name: &str,
 ) -> Result<(), Failure> {
-    let is_removed = specs::is_removed(sites, name);
-    let mut phases = sites.iter().filter_map(|it| site_status::row(it, name)).map(|it| it.phase);
-    if phases.any(|phase| phase == SitePhase::Removing) {
+    let rows = || sites.iter().filter_map(|it| site_status::row(it, name));
+    if rows().any(|it| it.phase == SitePhase::Removing) {
         return Err(Failure::refused(format!("site {name} is still being removed")));
     }
     let Some(existing) = existing else {
@@ -334,7 +333,14 @@ fn check_name(
     sites.iter().try_for_each(|site| contexts::check_pair(site, existing))?;
     let has_joined =
         existing.status.iter().flat_map(|it| &it.node_rows).any(|it| it.node_id.is_some());
-    if declared(existing)?.removes(name) || is_removed && has_joined {
+    let removes_itself = declared(existing)?.removes(name);
+    // The coordinator has not stored a tombstone, and a quorum may need the site's volumes.
+    if rows().any(|it| it.phase == SitePhase::Active && !it.node_ids.is_empty()) {
+        if removes_itself {
+            return Err(Failure::refused(format!("site {name} lists itself as Removed"))
+                .hint("to take the removal back, restore its entry and its pools in its object"));
+        }
+    } else if removes_itself || has_joined && specs::is_removed(sites, name) {
         return Err(Failure::refused(format!(
             "site {name} was removed, and its CA is never trusted again"
         ))
@@ -405,12 +411,12 @@ fn join_progress(cluster: &CrdbCluster, status: &CrdbClusterStatus) -> Progress 
 
 #[cfg(test)]
 mod tests {
-    use crdb_api::v1alpha1::{Tls, TlsMode};
+    use crdb_api::v1alpha1::{NodeRow, SiteState, Tls, TlsMode};
 
     use super::*;
     use crate::cli::Command;
     use crate::site::SiteCommand;
-    use crate::site_status::tests::site;
+    use crate::site_status::tests::{eu_row, site};
     use crate::upgrade::tests::upgrading;
 
     fn add(line: &str, existing: Option<&CrdbCluster>) -> Result<CrdbCluster, Failure> {
@@ -445,6 +451,18 @@ mod tests {
         eu.spec.pools = vec![entry::pool("a=eu/x:1").unwrap()];
         let passes = |pool| add(&format!("eu --pool {pool}"), Some(&eu)).is_ok();
         assert_eq!(["a=eu/x:1", "a=eu/x:2", "a=ap/x:1"].map(passes), [true, false, false]);
+    }
+
+    #[test]
+    fn a_removal_can_be_taken_back_until_the_database_records_it() {
+        let (mut us, mut eu) = (site("us"), site("eu"));
+        us.spec.multi_cluster.as_mut().unwrap().sites[1].state = SiteState::Removed;
+        eu.status.as_mut().unwrap().node_rows =
+            vec![NodeRow { node_id: Some(2), ..NodeRow::default() }];
+        assert!(check_name(&[&us], Some(&eu), "eu").is_ok());
+        eu_row(&mut us).phase = SitePhase::Removed;
+        let failure = check_name(&[&us], Some(&eu), "eu").unwrap_err();
+        assert_eq!(failure.to_string(), "site eu was removed, and its CA is never trusted again");
     }
 
     #[test]

@@ -185,6 +185,11 @@ fn scale_progress(cluster: &CrdbCluster, status: &CrdbClusterStatus, name: &str)
     if site_of(cluster) != name {
         return match is_empty(cluster, name) {
             true => Progress::done(&format!("site {name} has no nodes")),
+            // Its operator cannot decommission without a live node, and the others do not.
+            false if specs::is_down(&[cluster], name) => Progress::waiting(&format!(
+                "the remaining nodes of site {name} are down; if they never return, repeat this \
+                 command with --site-is-dead"
+            )),
             false => Progress::waiting(&format!("site {name} still has nodes")),
         };
     }
@@ -229,6 +234,17 @@ mod tests {
         assert!(check(&[&us], &args("eu --site-is-dead")).is_err());
         eu_row(&mut us).live_nodes = 0;
         assert!(check(&[&us], &args("eu --site-is-dead")).is_ok());
+    }
+
+    #[test]
+    fn a_planned_removal_names_the_way_out_if_the_remaining_nodes_die() {
+        let mut us = site("us");
+        for (live_nodes, is_named) in [(1, false), (0, true)] {
+            eu_row(&mut us).live_nodes = live_nodes;
+            let progress = scale_progress(&us, us.status.as_ref().unwrap(), "eu");
+            assert!(progress.result.is_none());
+            assert_eq!(progress.lines.concat().contains("--site-is-dead"), is_named);
+        }
     }
 
     #[test]
