@@ -251,10 +251,24 @@ impl ClusterView {
         now: Timestamp,
         mono: Duration,
     ) -> bool {
+        let peers = self.live_peers(own, now, mono);
+        let healthy = peers.iter().filter(|it| takes_clients(it));
+        healthy.count() > peers.iter().filter(|it| it.slow).count()
+    }
+
+    /// Whether `own` is at a site that has no other healthy node. A site's load balancer leads only
+    /// to its own nodes.
+    pub(crate) fn is_last_of_site(&self, own: NodeId, now: Timestamp, mono: Duration) -> bool {
+        let site = |node| Some(self.nodes.read().get(&node)?.descriptor.as_ref()?.site.clone());
+        let Some(own_site) = site(own).filter(|it| !it.is_empty()) else { return false };
+        let peers = self.live_peers(own, now, mono);
+        !peers.iter().any(|it| takes_clients(it) && site(it.node_id).as_ref() == Some(&own_site))
+    }
+
+    fn live_peers(&self, own: NodeId, now: Timestamp, mono: Duration) -> Vec<StoreInfo> {
         let mut peers = self.stores(now, mono);
         peers.retain(|it| it.node_id != own && it.status == StoreStatus::Live);
-        let healthy = peers.iter().filter(|it| !(it.slow || it.draining || it.decommissioning));
-        healthy.count() > peers.iter().filter(|it| it.slow).count()
+        peers
     }
 
     /// All stores, in the form that the allocator takes.
@@ -331,6 +345,11 @@ impl ClusterView {
             ..ClusterStatusResponse::default()
         }
     }
+}
+
+/// Whether a live node can take over the clients of a slow one.
+fn takes_clients(store: &StoreInfo) -> bool {
+    !(store.slow || store.draining || store.decommissioning)
 }
 
 /// Sums the under-replicated ranges that members report. The last report of a decommissioned node

@@ -204,3 +204,22 @@ fn healthy_peers_must_be_as_many_as_the_slow_nodes() {
     };
     assert_eq!([1, 2, 3, 4].map(has_enough), [true, true, false, false]);
 }
+
+#[test]
+fn only_a_healthy_node_of_the_same_site_can_take_clients() {
+    let is_last = |sites: [&str; 3], slow: u32| {
+        let view = ClusterView::default();
+        for (node_id, site) in (1..).zip(sites) {
+            let one = descriptor(&format!("s{node_id}"), 1, "a:1");
+            view.update_descriptor(NodeDescriptor { node_id, site: site.to_owned(), ..one });
+            view.record_contact(NodeId(node_id), Duration::ZERO);
+            let slowness = Some(admin::Slowness { sheds: node_id <= slow, ..<_>::default() });
+            view.update_stats(StoreStats { node_id, slowness, ..StoreStats::default() });
+        }
+        view.is_last_of_site(NodeId(1), Timestamp::default(), Duration::ZERO)
+    };
+    assert!(is_last(["us", "eu", "ap"], 1));
+    assert!(is_last(["us", "us", "ap"], 2));
+    assert!(!is_last(["us", "us", "ap"], 1));
+    assert!(!is_last(["", "", ""], 3));
+}

@@ -69,13 +69,23 @@ impl Member {
         self.identity.node_id
     }
 
+    /// Whether the node is slow, and leaves its clients to others.
+    pub(crate) fn sheds_clients(&self) -> bool {
+        let Process { view, clock, .. } = &*self.process;
+        let sheds = self.monitor.lock().sheds_clients();
+        sheds && !view.is_last_of_site(self.node_id(), clock.now(), elapsed())
+    }
+
     /// Returns a test of whether the node is ready for clients, apart from its slowness.
     pub(crate) fn readiness(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let (node, process) = (self.node_id(), Arc::clone(&self.process));
         let (liveness, disk) = (Arc::clone(&self.liveness), Arc::clone(&self.disk));
         move || {
-            let has_peers =
-                || process.view.has_enough_healthy_peers(node, process.clock.now(), elapsed());
+            let has_peers = || {
+                let (view, now, mono) = (&process.view, process.clock.now(), elapsed());
+                view.has_enough_healthy_peers(node, now, mono)
+                    && !view.is_last_of_site(node, now, mono)
+            };
             process.lifecycle.is_serving()
                 && process.forming.settled.load(Ordering::Acquire)
                 && liveness.is_live(&process.clock)

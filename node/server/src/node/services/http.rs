@@ -24,7 +24,7 @@ pub(super) struct NodeHttpSource {
 impl HttpSource for NodeHttpSource {
     fn is_ready(&self) -> bool {
         let Some(member) = self.slot.member() else { return false };
-        member.readiness()() && !member.monitor.lock().sheds_clients()
+        member.readiness()() && !member.sheds_clients()
     }
 
     fn log_in<'a>(
