@@ -136,18 +136,27 @@ impl SchedulePlanner<'_> {
 
     /// Returns the problem of the backups of `spec.intervalSeconds`.
     fn interval_problem(&self) -> Option<Problem> {
-        let (seconds, interval) = (self.interval()?, self.status.interval.as_ref()?);
-        if let Some(reason) = Reason::parse(&interval.reason) {
+        let spec = &self.schedule.spec;
+        let seconds = spec.interval_seconds?;
+        let running = self.status.interval.as_ref().filter(|_| !spec.suspend);
+        // Runs that have yet to begin are late only if something prevents them.
+        if running.is_none() && self.obstacle.is_none() {
+            return None;
+        }
+        if let Some(interval) = running
+            && let Some(reason) = Reason::parse(&interval.reason)
+        {
             return Some(reason.with(format!("spec.intervalSeconds: {}", interval.message)));
         }
-        let usual = Duration::from_secs(seconds.unsigned_abs()) + self.limits.interval_backup_grace;
-        let max_age = self.schedule.spec.max_age_seconds.map(|age| Duration::from_secs(age.into()));
+        let usual = Duration::from_secs(seconds.into()) + self.limits.interval_backup_grace;
+        let max_age = spec.max_age_seconds.map(|age| Duration::from_secs(age.into()));
         let newest = self.newest()?;
-        let since = interval.start_time.clone().max(Some(time_of(newest.as_second())));
-        let job = interval.job_id.as_deref().unwrap_or_default();
-        self.has_passed(since.as_ref(), max_age.unwrap_or(usual)).then(|| {
-            Reason::Overdue.with(format!("the newest restorable time is {newest}; see job {job}"))
-        })
+        let started = running.and_then(|it| it.start_time.clone());
+        let since = started.max(Some(time_of(newest.as_second())));
+        let job = running.and_then(|it| it.job_id.as_ref());
+        let job = job.map(|id| format!("; see job {id}")).unwrap_or_default();
+        self.has_passed(since.as_ref(), max_age.unwrap_or(usual))
+            .then(|| Reason::Overdue.with(format!("the newest restorable time is {newest}{job}")))
     }
 
     /// Returns the failure of the last CrdbBackup after somebody has deleted that object.
