@@ -137,8 +137,18 @@ impl Collection {
 
     /// Removes the secret values from an error, in case that a storage server has quoted one.
     pub fn redact(&self, problem: Problem) -> Problem {
-        let hide = |text: String, secret: &String| text.replace(secret.as_str(), "<redacted>");
-        problem.reason.with(self.secrets.iter().fold(problem.message, hide))
+        // In one pass, because a secret may be part of another, or of the marker.
+        let (mut rest, mut text) = (problem.message.as_str(), String::new());
+        while let Some(first) = rest.chars().next() {
+            let found = self.secrets.iter().filter(|it| !it.is_empty() && rest.starts_with(*it));
+            let length = found.map(String::len).max();
+            match length {
+                Some(_) => text.push_str("<redacted>"),
+                None => text.push(first),
+            }
+            rest = rest.get(length.unwrap_or(first.len_utf8())..).unwrap_or_default();
+        }
+        problem.reason.with(text)
     }
 }
 
@@ -215,6 +225,9 @@ mod tests {
         assert_eq!(format!("{collection:?}"), "Collection { .. }");
         let error = collection.redact(Reason::Rejected.with("a+b/c&d, e30%3D, open sesame"));
         assert_eq!(error.message, "<redacted>, <redacted>, <redacted>");
+        let nested =
+            Collection { secrets: ["red", "red fox"].map(Into::into).into(), ..collection };
+        assert_eq!(nested.redact(Reason::Rejected.with("é red fox")).message, "é <redacted>");
     }
 
     #[test]
