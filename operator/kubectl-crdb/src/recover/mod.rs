@@ -25,7 +25,9 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use clap::Args;
-use crdb_api::v1alpha1::{Liveness, Membership, NodeRow, Power, PowerState, Reconcile};
+use crdb_api::v1alpha1::{
+    Liveness, Membership, NodeRow, Power, PowerState, Reconcile, UpgradePhase,
+};
 use crdb_api::{CrdbCluster, CrdbClusterStatus, conditions};
 use kube::ResourceExt as _;
 
@@ -253,6 +255,10 @@ impl Recovery<'_> {
                     "never start the dead sites again: together they could serve a second copy",
                 );
             }
+            if let Some(text) = self.sites.iter().find_map(|it| upgrade_warning(&it.handle.cluster))
+            {
+                output::warn(&text);
+            }
             edit::confirm("Apply this plan?", flags)?;
             self.record()?.confirm().await?;
         }
@@ -373,5 +379,34 @@ fn replacement_progress(status: &CrdbClusterStatus, lost: &BTreeSet<u32>) -> Pro
         Some(ready) if lost.is_empty() => Progress::of_ready(ready, ""),
         Some(ready) => Progress::of_ready(ready, "new nodes replace them: "),
         None => Progress::waiting("waiting for the operator"),
+    }
+}
+
+/// Returns the warning of an upgrade that would restart the survivors while they are still few.
+fn upgrade_warning(cluster: &CrdbCluster) -> Option<String> {
+    use UpgradePhase::{Canary, Preflight, Rolling};
+    let upgrade = cluster.status.as_ref()?.upgrade.as_ref()?;
+    (matches!(upgrade.phase, Preflight | Canary | Rolling) && !cluster.spec.upgrade.paused).then(
+        || {
+            format!(
+                "the upgrade to {} continues afterwards, and with few nodes each restart is an \
+             outage; 'kubectl crdb upgrade pause' holds it",
+                upgrade.to
+            )
+        },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::upgrade::tests::upgrading;
+
+    #[test]
+    fn an_upgrade_that_would_restart_the_survivors_is_announced() {
+        let warns = |spec, phase| upgrade_warning(&upgrading(spec, phase)).is_some();
+        assert!(warns("version: v0.2.0", "Canary"));
+        assert!(!warns("version: v0.2.0", "AwaitingFinalize"));
+        assert!(!warns("upgrade: {paused: true}", "Rolling"));
     }
 }
