@@ -386,15 +386,14 @@ fn replacement_progress(status: &CrdbClusterStatus, lost: &BTreeSet<u32>) -> Pro
 fn upgrade_warning(cluster: &CrdbCluster) -> Option<String> {
     use UpgradePhase::{Canary, Preflight, Rolling};
     let upgrade = cluster.status.as_ref()?.upgrade.as_ref()?;
-    (matches!(upgrade.phase, Preflight | Canary | Rolling) && !cluster.spec.upgrade.paused).then(
-        || {
-            format!(
-                "the upgrade to {} continues afterwards, and with few nodes each restart is an \
-             outage; 'kubectl crdb upgrade pause' holds it",
-                upgrade.to
-            )
-        },
-    )
+    if cluster.spec.upgrade.paused || !matches!(upgrade.phase, Preflight | Canary | Rolling) {
+        return None;
+    }
+    Some(format!(
+        "the upgrade to {} continues afterwards, and with few nodes each restart is an outage; \
+         'kubectl crdb upgrade pause' holds it",
+        upgrade.to
+    ))
 }
 
 #[cfg(test)]
