@@ -119,7 +119,7 @@ impl<'a> ExecCtx<'a> {
 
     /// Returns the context for evaluating the expressions of indexes.
     pub(super) fn neutral_eval(&self) -> EvalCtx<'_> {
-        EvalCtx { env: &self.info.node.neutral_env, params: &[], outer: &[], slots: &[] }
+        EvalCtx::new(&self.info.node.neutral_env)
     }
 
     /// Reserves memory, or fails if that exceeds the statement's or the node's limit.

@@ -57,7 +57,12 @@ pub struct EvalCtx<'a> {
     pub slots: &'a [SlotValue],
 }
 
-impl EvalCtx<'_> {
+impl<'a> EvalCtx<'a> {
+    /// Creates a context without parameters, outer rows or subqueries.
+    pub fn new(env: &'a Env) -> Self {
+        Self { env, params: &[], outer: &[], slots: &[] }
+    }
+
     /// Returns the rows of an uncorrelated subquery.
     pub fn slot_rows(&self, slot: usize) -> Result<&Arc<SlotRows>> {
         match self.slots.get(slot) {

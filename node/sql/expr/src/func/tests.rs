@@ -185,7 +185,7 @@ fn show(value: &Datum, ty: S, format: &FormatSettings) {
 }
 
 fn call(entry: &Builtin, env: &Env) {
-    let ctx = EvalCtx { env, params: &[], outer: &[], slots: &[] };
+    let ctx = EvalCtx::new(env);
     let mut args = entry.args.to_vec();
     if entry.variadic {
         args.extend(args.last().copied());
@@ -218,7 +218,7 @@ fn functions_take_any_value() {
 #[test]
 fn operators_take_any_value() {
     let env = env();
-    let ctx = EvalCtx { env: &env, params: &[], outer: &[], slots: &[] };
+    let ctx = EvalCtx::new(&env);
     let names = [
         "+", "-", "*", "/", "//", "%", "^", "||", "&", "|", "#", "<<", ">>", "~", "!~*", "->",
         "->>", "#>", "#>>", "@>", "<@", "&&", "?", "?|", "?&", "#-",

@@ -37,7 +37,7 @@ impl ScanInterpreter for Interpreter {
             .as_ref()
             .map(|grouping| Grouping::load(grouping, width).ok_or("its aggregation is malformed"));
         Ok(Box::new(RunningProgram {
-            eval: EvalCtx { env: &self.env, params: &[], outer: &[], slots: &[] },
+            eval: EvalCtx::new(&self.env),
             operations: operations(&program) + (bytes.len() / BYTES_PER_OPERATION) as u64,
             decoder: decoder(&program).ok_or("its columns are malformed")?,
             filter: filter.transpose()?,

@@ -77,7 +77,7 @@ fn no_operation_panics_on_operands_of_the_wrong_type() {
         explicit: true,
     }));
     let env = env();
-    let eval = EvalCtx { env: &env, params: &[], outer: &[], slots: &[] };
+    let eval = EvalCtx::new(&env);
     let rows = values.iter().flat_map(|a| values.iter().map(move |b| [a.clone(), b.clone()]));
     let failed: usize =
         rows.map(|row| exprs.iter().filter(|expr| expr.eval(&eval, &row).is_err()).count()).sum();

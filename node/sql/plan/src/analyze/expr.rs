@@ -69,8 +69,7 @@ impl Analyzer<'_> {
         if !simple || !typed.expr.is_constant() {
             return typed;
         }
-        let ctx =
-            crdb_sql_expr::EvalCtx { env: self.info.env, params: &[], outer: &[], slots: &[] };
+        let ctx = crdb_sql_expr::EvalCtx::new(self.info.env);
         match lower(typed.expr.clone()).and_then(|expr| expr.eval(&ctx, &[])) {
             Ok(value) => Typed { expr: Raw::Const(value), spec: typed.spec },
             Err(_) => typed,

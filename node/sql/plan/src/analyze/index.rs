@@ -73,7 +73,7 @@ fn literal_time(e: &Raw, env: &Env) -> Option<Raw> {
         ty => ty == SqlType::TimestampTz,
     };
     is_time.then_some(())?;
-    let ctx = EvalCtx { env, params: &[], outer: &[], slots: &[] };
+    let ctx = EvalCtx::new(env);
     lower(e.clone()).and_then(|e| e.eval(&ctx, &[])).ok().map(Raw::Const)
 }
 

@@ -243,8 +243,7 @@ pub fn constant(
     if expr.any(&mut |part| matches!(part, Raw::Unplanned(..))) {
         return Err(SqlError::unsupported("a subquery here").with_position(e.pos().0));
     }
-    lower(expr)?
-        .eval(&EvalCtx { env: info.env, params: params.values, outer: &[], slots: &[] }, &[])
+    lower(expr)?.eval(&EvalCtx { params: params.values, ..EvalCtx::new(info.env) }, &[])
 }
 
 /// Evaluates an expression without columns, parameters or subqueries, and does not cast it.
@@ -262,7 +261,7 @@ pub fn eval_constant(
             SqlError::unsupported(format!("a subquery in {clause}")).with_position(e.pos().0)
         );
     }
-    lower(expr)?.eval(&EvalCtx { env: info.env, params: &[], outer: &[], slots: &[] }, &[])
+    lower(expr)?.eval(&EvalCtx::new(info.env), &[])
 }
 
 impl<'a> Analyzer<'a> {

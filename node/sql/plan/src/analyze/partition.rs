@@ -273,8 +273,7 @@ impl Builder<'_> {
             )),
             _ => error,
         })?;
-        lower(value)?
-            .eval(&EvalCtx { env: self.info.env, params: &[], outer: &[], slots: &[] }, &[])
+        lower(value)?.eval(&EvalCtx::new(self.info.env), &[])
     }
 }
 

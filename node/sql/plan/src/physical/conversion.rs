@@ -51,7 +51,7 @@ impl RowConversion {
     }
 
     pub fn apply(&self, row: &[Datum]) -> Result<Row> {
-        let ctx = EvalCtx { env: &self.env, params: &[], outer: &[], slots: &[] };
+        let ctx = EvalCtx::new(&self.env);
         let mut new = row.to_vec();
         for ConvertedColumn { at, value, key_name } in &self.columns {
             let (Some(slot), value) = (new.get_mut(*at), value.eval(&ctx, row)?) else { continue };

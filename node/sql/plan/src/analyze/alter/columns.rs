@@ -114,7 +114,7 @@ impl Drafter<'_> {
         match default {
             None if column.generated.is_none() => {}
             Some(default) if default.calls.is_empty() && !is_volatile(&default.value) => {
-                let ctx = EvalCtx { env: self.info.env, params: &[], outer: &[], slots: &[] };
+                let ctx = EvalCtx::new(self.info.env);
                 let value = default.value.eval(&ctx, &[])?;
                 column.missing = (!value.is_null()).then(|| encode_datum(&value));
             }
