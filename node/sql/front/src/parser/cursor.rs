@@ -152,9 +152,12 @@ impl<'a> Cursor<'a> {
 
     /// Consumes `token` if it is next.
     pub(super) fn eat(&mut self, token: Token) -> bool {
-        let found = self.at(token);
-        self.at += usize::from(found);
-        found
+        // With optimizations, Rust 1.95 miscompiles `self.at += usize::from(found); found` here.
+        if !self.at(token) {
+            return false;
+        }
+        self.at += 1;
+        true
     }
 
     /// Consumes `word` if it is next.
