@@ -10,6 +10,7 @@ use prost::{Enumeration, Message};
 
 use super::alteration::Alteration;
 use super::comment::TableComment;
+use super::distribution::Distribution;
 use super::policy::RowSecurity;
 
 /// All elements of a table.
@@ -290,7 +291,7 @@ pub struct Statistics {
 }
 
 /// The statistics of one column.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, PartialEq, Eq, Message)]
 pub struct ColumnStatistics {
     #[prost(uint32, tag = "1")]
     pub column: u32,
@@ -299,6 +300,9 @@ pub struct ColumnStatistics {
     pub distinct: u64,
     #[prost(uint64, tag = "3")]
     pub nulls: u64,
+    /// Written from `Version::V0_2` on.
+    #[prost(message, optional, tag = "4")]
+    pub distribution: Option<Distribution>,
 }
 
 impl Elements {

@@ -19,6 +19,7 @@ pub mod definition;
 mod denial;
 mod desc;
 pub mod description;
+pub mod distribution;
 mod draft;
 pub mod elements;
 pub mod encoding;

@@ -112,6 +112,12 @@ crdb_settings::limits! {
         pub lock_rows: u64 = 1000, min 1;
         /// The maximum number of keys in one lookup request.
         pub lookup_keys: usize = 512, min 1;
+        /// The maximum number of rows whose matches a lookup join reads together.
+        pub lookup_join_rows: usize = 8192, min 1;
+        /// The smallest row limit of a scan request to another region under a LIMIT.
+        pub remote_scan_rows: u64 = 500, min 1;
+        /// The size of the rows of a spilled subquery that one test for membership reads.
+        pub spilled_set_page_bytes: usize = 4 << 10, min 64;
         /// The number of keys in the first lookup request, when row sizes are still unknown.
         pub lookup_first_keys: usize = 16, min 1;
         /// The target size of a lookup response, estimated from earlier rows. Larger responses fall
@@ -207,9 +213,25 @@ crdb_settings::limits! {
         pub protection_spans: usize = 64, min 1;
         /// The number of hashes per column from which ANALYZE estimates the distinct values.
         pub statistics_hashes: usize = 1024, min 1024;
+        /// The maximum number of rows in the sample for histograms and frequent values.
+        pub statistics_sample_rows: usize = 8192, min 8192;
+        /// The number of columns of a table that get a histogram and frequent values. Those of
+        /// indexes come first.
+        pub statistics_columns: usize = 64, min 64;
+        /// The maximum number of buckets in a histogram.
+        pub statistics_buckets: usize = 64, min 64;
+        /// The maximum number of frequent values of a column.
+        pub statistics_frequent_values: usize = 32, min 32;
         /// The number of changed rows that, together with a fifth of the table, triggers a refresh
         /// of its statistics.
         pub statistics_changed_rows: u64 = 500, min 500;
+        /// The number of operators that the optimizer plans for one statement, after which it
+        /// tries no more alternatives.
+        pub optimizer_effort: usize = 20_000, min 20_000;
+        /// The estimated cost, in rows, from which a statement is planned again for its parameters.
+        pub custom_plan_cost: u32 = 500, min 500;
+        /// The maximum number of partitions or listed values whose rows a scan merges in order.
+        pub merged_spans: usize = 64, min 64;
         /// The maximum number of columns and expressions in an index; more fails with 54011.
         pub index_columns: usize = 32, min 32;
         /// The number of runs of consecutive sequence values that a transaction remembers for a

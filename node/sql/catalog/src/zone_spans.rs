@@ -15,6 +15,12 @@ impl CatalogData {
         Ok(name.find(self)?.nearest_configured(self).path().id())
     }
 
+    /// Whether constraints restrict where any part of a table is stored.
+    pub fn has_constrained_replicas(&self, table: &Arc<TableDesc>) -> bool {
+        let config = |it: ZoneObject| self.zones.compiled(&it.path());
+        ZoneObject::table_and_subzones(table).any(|it| !config(it).constraints.is_empty())
+    }
+
     /// Lists every zone with its own configuration. A zone that governs only retained keys has no
     /// name. Together their spans cover all keys except those of an unfinished copy.
     pub fn zones_in_force(&self) -> Vec<(Option<ZoneName>, Zone)> {

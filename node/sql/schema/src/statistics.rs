@@ -1,8 +1,8 @@
 //! Table statistics: ANALYZE, and their automatic refresh.
 //!
 //! A collection reads the whole table in chunks, without a common snapshot and without waiting for
-//! locks. The number of distinct values is estimated from their smallest hashes, in constant
-//! memory.
+//! locks. The number of distinct values is estimated from their smallest hashes, and their
+//! distribution from a sample, both in constant memory.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -10,7 +10,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use crdb_keys::layout;
 use crdb_kv::{ReadOptions, TxnOptions};
 use crdb_proto::kv::WaitPolicy;
-use crdb_settings::AUTOMATIC_STATISTICS;
+use crdb_settings::{AUTOMATIC_STATISTICS, CLUSTER_VERSION, Version};
+use crdb_sql_catalog::distribution::Sample;
 use crdb_sql_catalog::elements::{ColumnStatistics, Statistics};
 use crdb_sql_catalog::encoding::{RowDecoder, is_key_type};
 use crdb_sql_catalog::{DescState, TableDesc};
@@ -87,8 +88,18 @@ impl SchemaChanger {
             else {
                 return Ok(Decision::Done(()));
             };
+            let mut statistics = statistics.clone();
+            // The bounds of a histogram are values, and the catalog is stored in every region.
+            if snapshot
+                .table_by_id(table.id)
+                .is_some_and(|it| snapshot.has_constrained_replicas(it))
+            {
+                let distributions =
+                    statistics.columns.iter_mut().flat_map(|it| &mut it.distribution);
+                distributions.for_each(|it| it.bounds.clear());
+            }
             // No statement has to wait for this, so `modified` stays.
-            table.elements.statistics = Some(statistics.clone());
+            table.elements.statistics = Some(statistics);
             let mut change = Change::new(snapshot);
             change.put_table(&table);
             Ok(Decision::Publish(change, ()))
@@ -106,6 +117,8 @@ impl SchemaChanger {
         let (decoder, size) = (RowDecoder::new(table, &wanted), self.node.limits.statistics_hashes);
         let (mut sketches, mut rows, mut row) =
             (vec![Sketch::default(); wanted.len()], 0, Vec::new());
+        let sampled = self.sampled_columns(table, &wanted);
+        let mut sample = Sample::new(sampled, self.node.limits.statistics_sample_rows);
         let mut budget = YieldBudget::new(&self.node, cancel);
         let mut spans = vec![layout::index_span(table.id, table.primary.id)];
         while let Some(span) = spans.pop() {
@@ -126,20 +139,35 @@ impl SchemaChanger {
                 budget.spend().await?;
                 decoder.decode_into(&mut row, &pair.key, &pair.value)?;
                 sketches.iter_mut().zip(&row).for_each(|(sketch, value)| sketch.add(value, size));
+                sample.add(&row);
                 rows += 1;
             }
         }
-        let columns =
-            table.columns.iter().zip(sketches).filter(|(column, _)| is_key_type(column.spec.ty));
-        let columns = columns.map(|(column, sketch)| ColumnStatistics {
-            column: column.id,
-            distinct: sketch.distinct(size).min(rows - sketch.nulls),
-            nulls: sketch.nulls,
-        });
-        Ok(Statistics {
-            rows,
-            collected_nanos: self.node.clock.wall_nanos(),
-            columns: columns.collect(),
-        })
+        let mut columns = Vec::new();
+        for (at, (column, sketch)) in table.columns.iter().zip(sketches).enumerate() {
+            budget.spend().await?;
+            columns.extend(is_key_type(column.spec.ty).then(|| ColumnStatistics {
+                column: column.id,
+                distinct: sketch.distinct(size).min(rows - sketch.nulls),
+                nulls: sketch.nulls,
+                distribution: sample.distribution(at, &self.node.limits),
+            }));
+        }
+        Ok(Statistics { rows, collected_nanos: self.node.clock.wall_nanos(), columns })
+    }
+
+    /// Lists the positions of the `wanted` columns that get a distribution.
+    fn sampled_columns(&self, table: &TableDesc, wanted: &[bool]) -> Vec<usize> {
+        if self.node.settings.get(CLUSTER_VERSION) < Version::V0_2 {
+            return Vec::new();
+        }
+        let parts = table.elements.indexes.iter().flat_map(|index| &index.key);
+        let indexed: BTreeSet<usize> =
+            parts.filter_map(|it| table.column_by_id(it.column)).collect();
+        let mut columns: Vec<usize> =
+            wanted.iter().enumerate().filter_map(|(at, it)| it.then_some(at)).collect();
+        columns.sort_by_key(|at| !(table.is_key_column(*at) || indexed.contains(at)));
+        columns.truncate(self.node.limits.statistics_columns);
+        columns
     }
 }
