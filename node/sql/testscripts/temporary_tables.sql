@@ -157,3 +157,15 @@ ROLLBACK
 DISCARD ALL
 
 SELECT to_regclass('x')
+
+-- A read-only transaction may write them.
+
+CREATE TEMP TABLE scratch (n int)
+
+BEGIN READ ONLY
+
+INSERT INTO scratch VALUES (1)
+
+COMMIT
+
+SELECT n FROM scratch

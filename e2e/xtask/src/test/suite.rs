@@ -30,12 +30,13 @@ const fn on_kind(name: &'static str, image: Option<SoakImage>, about: &'static s
 }
 
 /// All suites.
-pub(crate) const SUITES: [Suite; 16] = [
+pub(crate) const SUITES: [Suite; 17] = [
     suite("apps", &[Tier::Clients], "Applications, and schema changes beside PostgreSQL"),
     suite("clients", &[Tier::Clients], "The drivers that take long to install"),
     suite("console", &[Tier::Clients], "Screenshots, and the pages of a large cluster"),
     suite("backup", &[Tier::Unit, Tier::Process], "Backups under faults, and on cloud emulators"),
     suite("schema", &[Tier::Unit], "Every pair of ALTER TABLE actions, with a bad row"),
+    suite("queries", &[Tier::Unit], "100,000 random queries, compared with PostgreSQL"),
     suite("recovery", &[Tier::Process, Tier::Operator], "Lost quorums and damaged replicas"),
     suite("nodes", &[Tier::Process], "200 planned stops, a sort of 4 GiB, and the load generator"),
     suite("operator", &[Tier::Unit, Tier::Operator], "A crash at every point, and idle clusters"),

@@ -10,7 +10,8 @@ type Layers = &'static [&'static [&'static str]];
 
 const SQL: Layers = &[&["node"], &["tables"], &["session"]];
 
-const SQL_PLAN: Layers = &[&["physical"], &["named"], &["analyze"]];
+const SQL_PLAN: Layers =
+    &[&["physical"], &["logical"], &["rewrite"], &["optimize"], &["named"], &["analyze"]];
 
 const SQL_RUNTIME: Layers = &[
     &["planted", "timer"],

@@ -55,7 +55,12 @@ impl Operator for AggregateOp<'_> {
         let mut out = OutputBatch::new(ctx);
         while !out.is_full() && !self.done {
             let Some(row) = self.pending.next() else {
-                match self.input.next_unlimited(ctx).await? {
+                let wanted = if self.groups.is_empty() {
+                    usize::MAX
+                } else {
+                    ctx.rows_wanted.saturating_add(1)
+                };
+                match self.input.next_wanting(ctx, wanted).await? {
                     Some(rows) => {
                         self.aggregator.states_column = self.input.states_column();
                         self.pending = rows.into_iter();

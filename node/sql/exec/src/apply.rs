@@ -2,7 +2,7 @@
 //! appends their values to the row.
 
 use async_trait::async_trait;
-use crdb_sql_expr::quantified;
+use crdb_sql_expr::{CmpOp, compare_rows};
 use crdb_sql_plan::physical::{ApplyItem, ApplyKind, ColumnDefault, SubqueryKind};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
@@ -73,16 +73,20 @@ pub(super) async fn apply(
         let operands: Row =
             item.operands.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?;
         let before = ctx.memory;
-        ctx.outer.push(row);
         let value = match &item.kind {
-            ApplyKind::Subquery(kind, plan) => subquery(ctx, *kind, build(plan), &operands).await,
+            ApplyKind::Subquery(kind, plan, columns) => {
+                ctx.outer.push(outer_row(&row, columns));
+                let value = subquery(ctx, *kind, build(plan), &operands).await;
+                // Restore the state on errors too: the statement may survive the failure of a
+                // subquery whose value is never used.
+                ctx.outer.pop();
+                value
+            }
             ApplyKind::Call(function) => {
                 Box::pin(super::waiting::call(ctx, *function, &operands)).await
             }
+            ApplyKind::Value => Ok(operands.into_iter().next().unwrap_or_default()),
         };
-        // Restore the state on errors too: the statement may survive the failure of a subquery
-        // whose value is never used.
-        row = ctx.outer.pop().unwrap_or_default();
         ctx.memory = before;
         row.push(value?);
     }
@@ -105,26 +109,49 @@ pub(super) async fn default_value(
     value
 }
 
-async fn subquery(
+/// Returns the columns of a row that a subquery reads.
+pub(super) fn outer_row(row: &[Datum], columns: &[usize]) -> Row {
+    columns.iter().map(|at| row.get(*at).cloned().unwrap_or_default()).collect()
+}
+
+/// Runs a subquery as far as its value needs.
+pub(super) async fn subquery(
     ctx: &mut ExecCtx<'_>,
     kind: SubqueryKind,
     mut query: Op<'_>,
     operands: &[Datum],
 ) -> Result<Datum> {
-    let rows = query.drain(ctx).await?;
     match kind {
-        SubqueryKind::Scalar => scalar(rows),
-        SubqueryKind::Exists => Ok(Datum::Bool(!rows.is_empty())),
-        SubqueryKind::Array(elem) => Ok(column_array(elem, rows)),
-        SubqueryKind::Quantified { op, all } => {
-            let rows = ctx.slot_rows(rows).await?;
-            Ok(quantified(op, all, operands, &rows).map_or(Datum::Null, Datum::Bool))
-        }
+        SubqueryKind::Scalar => scalar(query.first_rows(ctx, 2).await?),
+        SubqueryKind::Exists => Ok(Datum::Bool(!query.first_rows(ctx, 1).await?.is_empty())),
+        SubqueryKind::Array(elem) => Ok(column_array(elem, query.drain(ctx).await?)),
+        SubqueryKind::Quantified { op, all } => quantified(ctx, (op, all), operands, query).await,
     }
 }
 
+/// Evaluates `left op ANY (query)`, or ALL if `all` is set.
+async fn quantified(
+    ctx: &mut ExecCtx<'_>,
+    (op, all): (CmpOp, bool),
+    left: &[Datum],
+    mut query: Op<'_>,
+) -> Result<Datum> {
+    let mut value = Datum::Bool(all);
+    while let Some(rows) = query.next_unlimited(ctx).await? {
+        for row in rows {
+            ctx.yield_budget.spend().await?;
+            match compare_rows(op, left, &row) {
+                Some(result) if result != all => return Ok(Datum::Bool(result)),
+                Some(_) => {}
+                None => value = Datum::Null,
+            }
+        }
+    }
+    Ok(value)
+}
+
 /// The value of a scalar subquery.
-pub(super) fn scalar(rows: Vec<Row>) -> Result<Datum> {
+fn scalar(rows: Vec<Row>) -> Result<Datum> {
     if rows.len() > 1 {
         return Err(SqlError::new(
             SqlState::CARDINALITY,
@@ -134,7 +161,7 @@ pub(super) fn scalar(rows: Vec<Row>) -> Result<Datum> {
     Ok(rows.into_iter().next().and_then(|row| row.into_iter().next()).unwrap_or_default())
 }
 
-pub(super) fn column_array(elem: crdb_value::SqlType, rows: Vec<Row>) -> Datum {
+fn column_array(elem: crdb_value::SqlType, rows: Vec<Row>) -> Datum {
     let items = rows.into_iter().map(|row| row.into_iter().next().unwrap_or_default());
     Datum::array(elem, items.collect())
 }

@@ -1,6 +1,5 @@
 //! Building, filtering and projecting batches of rows, and evaluating LIMIT and OFFSET.
 
-use crdb_sql_catalog::limits::Limits;
 use crdb_sql_expr::{Expr, row_memory};
 use crdb_sql_runtime::memory::out_of_memory;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
@@ -12,28 +11,37 @@ use super::ExecCtx;
 pub(super) struct OutputBatch {
     pub(super) rows: Vec<Row>,
     bytes: usize,
-    limits: Limits,
+    max_rows: usize,
+    max_bytes: usize,
+    max_row_bytes: usize,
 }
 
 impl OutputBatch {
     pub(super) fn new(ctx: &ExecCtx<'_>) -> Self {
-        Self { rows: Vec::new(), bytes: 0, limits: *ctx.limits }
+        let limits = ctx.limits;
+        Self {
+            rows: Vec::new(),
+            bytes: 0,
+            max_rows: limits.batch_rows.min(ctx.rows_wanted),
+            max_bytes: limits.batch_bytes,
+            max_row_bytes: limits.memory_bytes,
+        }
     }
 
     /// Adds a row. Fails if that row alone exceeds the statement's memory limit.
     pub(super) fn push(&mut self, row: Row) -> Result<()> {
         let bytes = row_memory(&row);
-        if bytes > self.limits.memory_bytes {
-            return Err(out_of_memory(self.limits.memory_bytes));
+        if bytes > self.max_row_bytes {
+            return Err(out_of_memory(self.max_row_bytes));
         }
         self.bytes = self.bytes.saturating_add(bytes);
         self.rows.push(row);
         Ok(())
     }
 
-    /// Whether the batch has reached its row or byte limit.
+    /// Whether the batch has reached its row or byte limit, or has the rows that a LIMIT needs.
     pub(super) fn is_full(&self) -> bool {
-        self.rows.len() >= self.limits.batch_rows || self.bytes >= self.limits.batch_bytes
+        self.rows.len() >= self.max_rows || self.bytes >= self.max_bytes
     }
 }
 
@@ -71,11 +79,7 @@ pub(super) async fn project(
         return Ok(rows.map(cut).collect());
     }
     let mut out = OutputBatch::new(ctx);
-    let has_effects = |e: &Expr| e.any(&mut |it| matches!(it, Expr::Call(f, _) if f.0.has_effects));
-    let is_limited = ctx.rows_wanted < rows.len() && exprs.iter().any(has_effects);
-    let wanted = if is_limited { ctx.rows_wanted } else { usize::MAX };
     while !out.is_full()
-        && out.rows.len() < wanted
         && let Some(row) = rows.next()
     {
         ctx.yield_budget.spend().await?;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use crdb_keys::{Key, Span};
 use crdb_sql_catalog::limits::Limits;
 use crdb_sql_catalog::role::RoleId;
-use crdb_sql_expr::{Env, EvalCtx, SlotRows, SlotValue, row_memory};
-use crdb_sql_plan::physical::Profile;
+use crdb_sql_expr::{Env, EvalCtx, SlotValue, row_memory};
+use crdb_sql_plan::physical::{Profile, Work};
 use crdb_sql_runtime::activity::{CancelFlag, WriteFlag};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sql_runtime::memory::{Account, HeldBytes, HeldMemory, HeldTotal, spill_allowance};
@@ -21,7 +21,7 @@ use super::staged_writes::{StagedChange, StagedWrites};
 use super::txn::StatementTxn;
 
 /// The key of a cached scan: its plan node, its spans and its row limit.
-type ScanKey = (usize, Vec<Span>, Option<u64>);
+pub(super) type ScanKey = (usize, Vec<Span>, Option<u64>);
 
 /// The execution state that all operators of a statement share.
 pub struct ExecCtx<'a> {
@@ -40,7 +40,7 @@ pub struct ExecCtx<'a> {
     pub(super) outer: Vec<Row>,
     pub(super) slots: Vec<SlotValue>,
     /// The number of rows that the LIMITs above the running operator still need, at least 1. An
-    /// operator with side effects computes no more in one batch.
+    /// operator with side effects computes no more in one batch, and a scan starts with that many.
     pub(super) rows_wanted: usize,
     /// The bytes that operators hold. An operator may reset this to an earlier value without
     /// updating `account`, which catches up at the next reservation.
@@ -65,7 +65,7 @@ pub struct ExecCtx<'a> {
     /// The row changes so far, while they are staged and not written.
     pub(super) staged: Option<Box<StagedWrites>>,
     /// The row counts for EXPLAIN ANALYZE.
-    pub profile: Option<Profile>,
+    pub(super) profile: Option<Profile>,
 }
 
 impl<'a> ExecCtx<'a> {
@@ -107,7 +107,7 @@ impl<'a> ExecCtx<'a> {
     /// Returns the context for evaluating expressions.
     pub(crate) fn eval(&self) -> EvalCtx<'_> {
         let env = self.replaced_env.as_deref().unwrap_or(&self.info.env);
-        EvalCtx { env, params: self.params, outer: &self.outer, slots: &self.slots }
+        EvalCtx { params: self.params, outer: &self.outer, slots: &self.slots, ..EvalCtx::new(env) }
     }
 
     /// Evaluates expressions as `owner` from now on. Returns the `replaced_env` to restore.
@@ -152,19 +152,19 @@ impl<'a> ExecCtx<'a> {
         Ok(fits)
     }
 
-    /// Appends a row to a run in temporary storage.
+    /// Appends a row to a run in temporary storage, and returns its encoded size.
     pub(super) async fn spill(
         &mut self,
         writer: &mut RunWriter,
         position: u64,
         row: &[Datum],
-    ) -> Result<()> {
+    ) -> Result<usize> {
         self.yield_budget.spend().await?;
         let bytes = writer.push(&self.info.node.temp, position, row).await?;
         if let Some(profile) = &mut self.profile {
-            profile.add_spill(bytes);
+            profile.add_work(Work { spilled_bytes: bytes as u64, ..Work::default() });
         }
-        Ok(())
+        Ok(bytes)
     }
 
     pub(super) async fn finish_run(&mut self, writer: RunWriter) -> Result<Run> {
@@ -205,27 +205,47 @@ impl<'a> ExecCtx<'a> {
         self.staged.as_ref().is_some_and(|staged| staged.changed.contains(key))
     }
 
+    pub(super) fn scan_cache_limit(&self) -> usize {
+        self.limits.memory_bytes / 4
+    }
+
     /// Caches the rows of a scan, and clears the cache first if it would grow too large.
-    pub(super) fn cache_scan(&mut self, key: ScanKey, bytes: usize, rows: &Arc<Vec<Row>>) {
-        let most = self.limits.memory_bytes / 4;
+    pub(super) fn cache_scan(&mut self, key: ScanKey, bytes: usize, rows: Vec<Row>) {
+        let most = self.scan_cache_limit();
         if self.scan_bytes.saturating_add(bytes) > most {
             self.scans.clear();
             self.scan_bytes = 0;
         }
         if bytes <= most {
             self.scan_bytes += bytes;
-            self.scans.insert(key, Arc::clone(rows));
+            self.scans.insert(key, Arc::new(rows));
         }
     }
 
-    /// Prepares the rows of a subquery for IN, ANY and ALL comparisons.
-    pub(super) async fn slot_rows(&mut self, rows: Vec<Row>) -> Result<SlotRows> {
-        let mut slot = SlotRows::with_capacity(rows.len());
-        for row in rows {
-            self.yield_budget.spend().await?;
-            slot.push(row);
+    /// Starts to count rows and work, for EXPLAIN ANALYZE.
+    pub fn start_profile(&mut self) {
+        (self.profile, self.txn.work) = (Some(Profile::default()), Some(Work::default()));
+    }
+
+    pub fn finish_profile(&mut self) -> Profile {
+        self.enter_operator();
+        self.profile.take().unwrap_or_default()
+    }
+
+    /// Starts to count work for an operator, and returns that of its parent if there is a profile.
+    pub(super) fn enter_operator(&mut self) -> Option<Work> {
+        let profile = self.profile.as_mut()?;
+        profile.add_work(self.txn.work.replace(Work::default()).unwrap_or_default());
+        Some(profile.enter())
+    }
+
+    /// Assigns `rows` and the work since [`Self::enter_operator`] to the plan node at `address`.
+    pub(super) fn leave_operator(&mut self, address: usize, parent: Work, rows: usize) {
+        if let Some(profile) = &mut self.profile {
+            profile.add_work(self.txn.work.replace(Work::default()).unwrap_or_default());
+            profile.add_rows(address, rows);
+            profile.leave(address, parent);
         }
-        Ok(slot)
     }
 
     /// Converts the statement's memory account into a reservation for the rows that it returns.

@@ -1,8 +1,10 @@
 //! Hash joins that build on the right side, and nested loop joins if there is no equality
 //! condition. If the right side does not fit in memory, `spilled_join` takes over.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
-use crdb_sql_expr::{EvalCtx, Expr};
+use crdb_sql_expr::{EvalCtx, Expr, SlotRows, SlotValue, row_memory};
 use crdb_sql_plan::physical::{Join, JoinStrategy, KeyLookup, Plan, Scan};
 use crdb_sql_runtime::context::KeyValues;
 use crdb_sql_runtime::memory::HeldBytes;
@@ -12,7 +14,7 @@ use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::blocking::BlockingOp;
 use super::op::{BuildFn, Op, Operator};
-use super::probe::{pad_right, probe};
+use super::probe::{pad_right, pass_limit_hint, probe};
 use super::spilled_join::{SpilledJoin, table_memory};
 
 /// The operator for hash, lookup and nested loop joins.
@@ -25,15 +27,25 @@ pub(super) struct JoinOp<'p> {
     /// The join of the whole left side, or in a lookup join of its current batch, if the right rows
     /// did not fit.
     spilled: Option<Box<SpilledJoin<'p>>>,
-    /// Set for a lookup join, which reads only the right rows that match each left batch. That is
-    /// cheaper for few rows, and a locking scan must not touch other rows. Maps the join keys to
-    /// the leading columns of the right side's index.
-    lookup: Option<KeyLookup>,
+    /// Set for a lookup join, which reads only the right rows that match each left batch.
+    lookup: Option<Lookup<'p>>,
+    /// The left rows of a lookup join that wait for a later batch.
+    unread: std::vec::IntoIter<Row>,
+    /// The number of left rows whose matches were looked up.
+    looked_up: usize,
     /// Left rows that were read but not joined yet.
     pending: std::vec::IntoIter<Row>,
     left_done: bool,
     /// Whether a join above has narrowed a virtual table on the left side.
     is_left_narrowed: bool,
+}
+
+/// The way in which the right side of a lookup join learns the keys of a left batch.
+enum Lookup<'p> {
+    /// It reads the join keys with these indexes from a slot.
+    Slot(usize, &'p [usize]),
+    /// It is a locking scan, which must not touch other rows, and gets their spans.
+    Spans(KeyLookup),
 }
 
 /// The materialized right side of a join, with its hash table.
@@ -51,10 +63,13 @@ struct BuildSide {
 impl<'p> JoinOp<'p> {
     pub(super) fn new(join: &'p Join, build: BuildFn) -> Self {
         let right = build(&join.right);
-        let lookup = as_full_scan(&right).filter(|scan| {
-            join.strategy == JoinStrategy::Lookup || scan.lock.is_some() && !join.kind.keeps_right()
-        });
-        let lookup = lookup.and_then(|scan| KeyLookup::new(scan, join.keys.iter().map(|(_, r)| r)));
+        let lookup = match &join.strategy {
+            JoinStrategy::Lookup { slot, keys } => Some(Lookup::Slot(*slot, keys)),
+            _ => as_full_scan(&right)
+                .filter(|scan| scan.lock.is_some() && !join.kind.keeps_right())
+                .and_then(|scan| KeyLookup::new(scan, join.keys.iter().map(|(_, r)| r)))
+                .map(Lookup::Spans),
+        };
         Self {
             join,
             left: build(&join.left),
@@ -62,6 +77,8 @@ impl<'p> JoinOp<'p> {
             build,
             built: None,
             lookup,
+            unread: Vec::new().into_iter(),
+            looked_up: 0,
             spilled: None,
             pending: Vec::new().into_iter(),
             left_done: false,
@@ -189,30 +206,71 @@ impl<'p> JoinOp<'p> {
         Ok(())
     }
 
+    /// Returns the left rows for the next lookup. Under a LIMIT the batches start small and grow.
+    async fn next_left_batch(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Vec<Row>> {
+        let wanted = ctx.rows_wanted.max(self.looked_up.saturating_mul(2));
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while rows.len() < wanted.min(ctx.limits.lookup_join_rows)
+            && bytes < ctx.limits.lookup_bytes
+        {
+            if let Some(row) = self.unread.next() {
+                bytes += row_memory(&row);
+                rows.push(row);
+                continue;
+            }
+            let missing = if wanted == usize::MAX { wanted } else { wanted - rows.len() };
+            let Some(more) = self.left.next_wanting(ctx, missing).await? else {
+                self.left = Op::new(BlockingOp::Rows(Vec::new().into_iter()));
+                break;
+            };
+            self.unread = more.into_iter();
+        }
+        self.looked_up += rows.len();
+        Ok(rows)
+    }
+
     /// Reads the next left batch, and looks up by key the right rows that may match it.
     async fn look_up(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         self.built = None;
-        let Some(rows) = self.left.next_unlimited(ctx).await? else {
+        let rows = self.next_left_batch(ctx).await?;
+        if rows.is_empty() {
             self.left_done = true;
             return Ok(());
-        };
+        }
         let mut matches = Vec::new();
         for row in &rows {
             ctx.yield_budget.spend().await?;
             matches.extend(keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), row)?);
         }
-        self.right = (self.build)(&self.join.right);
-        if let (Op::Scan(op), Some(lookup)) = (&mut self.right, &self.lookup)
-            && let Some(scan) = op.as_full_scan()
-        {
-            op.narrow(lookup.spans(scan, matches.iter()));
+        (self.right, self.pending) = ((self.build)(&self.join.right), rows.into_iter());
+        let (slots, mut key_slot) = (ctx.slots.len(), None);
+        match (&self.lookup, &mut self.right) {
+            (Some(Lookup::Slot(slot, keys)), _) => {
+                let mut set = SlotRows::default();
+                for key in &matches {
+                    set.push(super::apply::outer_row(key, keys));
+                }
+                // It follows those of the subqueries and of the lookups that this one is part of.
+                ctx.slots.resize_with(slots.max(*slot), || SlotValue::Value(Datum::Null));
+                ctx.slots.insert(*slot, SlotValue::Rows(Arc::new(set)));
+                key_slot = Some(*slot);
+            }
+            (Some(Lookup::Spans(lookup)), Op::Scan(op)) => {
+                op.as_full_scan()
+                    .into_iter()
+                    .for_each(|scan| op.narrow(lookup.spans(scan, matches.iter())));
+            }
+            _ => {}
         }
-        self.pending = rows.into_iter();
         // The scan's reservation for its spans ends with it.
         let before = ctx.memory;
-        self.read_right(ctx).await?;
+        let read = self.read_right(ctx).await;
         ctx.memory = before;
-        Ok(())
+        if let Some(slot) = key_slot {
+            ctx.slots.remove(slot);
+        }
+        ctx.slots.truncate(slots);
+        read
     }
 }
 
@@ -269,7 +327,13 @@ impl Operator for JoinOp<'_> {
         Ok(Some(out.rows))
     }
 
+    fn set_limit_hint(&mut self, rows: u64) {
+        pass_limit_hint(self.join, &mut self.left, rows);
+    }
+
     fn narrow(&mut self, keys: KeyValues) {
+        let Some(column) = self.join.output.get(keys.column).copied() else { return };
+        let keys = KeyValues { column, ..keys };
         if let Some(column) = keys.column.checked_sub(self.join.left_width) {
             return self.right.narrow(KeyValues { column, ..keys });
         }

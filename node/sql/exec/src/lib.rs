@@ -8,6 +8,7 @@
 
 mod aggregate;
 mod apply;
+mod apply_join;
 mod batch;
 mod blocking;
 mod build;
@@ -19,9 +20,9 @@ mod group;
 mod hash_aggregate;
 mod hash_filter;
 mod join;
-mod lateral;
 mod merge;
 mod op;
+mod peek;
 mod pending_keys;
 mod probe;
 mod query;

@@ -12,16 +12,17 @@ use crdb_value::{Datum, Result, Row, SqlError};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::{BuildFn, Op, Operator};
+use super::op::{BuildFn, Operator};
+use super::peek::PeekableOp;
 use super::probe::{InnerRun, InnerScan, pad_left, pad_right, probe};
 
 /// The operator for merge joins.
 pub(super) struct MergeOp<'p> {
     join: &'p Join,
-    keys: Vec<MergeKey>,
+    keys: &'p [MergeKey],
     build: BuildFn,
-    left: Side<'p>,
-    right: Side<'p>,
+    left: PeekableOp<'p>,
+    right: PeekableOp<'p>,
     /// The current group: right rows with equal keys. Only the first, if they are `spilled`.
     group: Vec<Row>,
     /// Whether each row of `group` has matched.
@@ -33,30 +34,6 @@ pub(super) struct MergeOp<'p> {
     scan: Option<InnerScan>,
     /// The output for the unmatched rows of the last spilled group.
     unmatched: RunReader,
-}
-
-/// One peekable input of the join.
-struct Side<'p> {
-    input: Op<'p>,
-    rows: std::vec::IntoIter<Row>,
-    done: bool,
-}
-
-impl<'p> Side<'p> {
-    fn new(input: Op<'p>) -> Self {
-        Self { input, rows: Vec::new().into_iter(), done: false }
-    }
-
-    /// Returns the next row without consuming it, or `None` at the end.
-    async fn peek(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<&Row>> {
-        while self.rows.len() == 0 && !self.done {
-            match self.input.next(ctx).await? {
-                Some(rows) => self.rows = rows.into_iter(),
-                None => self.done = true,
-            }
-        }
-        Ok(self.rows.as_slice().first())
-    }
 }
 
 fn value(row: &Row, column: usize) -> &Datum {
@@ -75,13 +52,13 @@ fn compare(keys: &[MergeKey], left: &Row, right: &Row) -> Ordering {
 }
 
 impl<'p> MergeOp<'p> {
-    pub(super) fn new(join: &'p Join, keys: Vec<MergeKey>, build: BuildFn) -> Self {
+    pub(super) fn new(join: &'p Join, keys: &'p [MergeKey], build: BuildFn) -> Self {
         Self {
             join,
             keys,
             build,
-            left: Side::new(build(&join.left)),
-            right: Side::new(build(&join.right)),
+            left: PeekableOp::new(build(&join.left)),
+            right: PeekableOp::new(build(&join.right)),
             group: Vec::new(),
             matched: Vec::new(),
             held: HeldBytes::default(),
@@ -105,7 +82,7 @@ impl<'p> MergeOp<'p> {
         if self.keys.iter().any(|key| value(left, key.left).is_null()) {
             return self.skip_left(out);
         }
-        match self.group.first().map(|first| compare(&self.keys, left, first)) {
+        match self.group.first().map(|first| compare(self.keys, left, first)) {
             Some(Ordering::Equal) => {
                 let Some(left) = self.left.rows.next() else { return Ok(true) };
                 if let Some(inner) = &self.spilled {
@@ -126,7 +103,7 @@ impl<'p> MergeOp<'p> {
             return if self.join.kind.keeps_left() { self.skip_left(out) } else { Ok(false) };
         };
         let Some(left) = self.left.rows.as_slice().first() else { return Ok(true) };
-        match compare(&self.keys, left, right) {
+        match compare(self.keys, left, right) {
             Ordering::Less => self.skip_left(out),
             Ordering::Greater => self.skip_right(out),
             Ordering::Equal => self.take_group(ctx).await,
@@ -137,7 +114,7 @@ impl<'p> MergeOp<'p> {
     /// side.
     fn skip_left(&mut self, out: &mut OutputBatch) -> Result<bool> {
         if let Some(row) = self.left.rows.next().filter(|_| self.join.kind.keeps_left()) {
-            out.push(pad_left(self.join, row))?;
+            out.push(pad_left(self.join, &row))?;
         }
         Ok(true)
     }
@@ -168,7 +145,7 @@ impl<'p> MergeOp<'p> {
     async fn next_of_group(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Row>> {
         ctx.yield_budget.spend().await?;
         let pair = self.left.rows.as_slice().first().zip(self.right.peek(ctx).await?);
-        let is_equal = pair.is_some_and(|(left, right)| compare(&self.keys, left, right).is_eq());
+        let is_equal = pair.is_some_and(|(left, right)| compare(self.keys, left, right).is_eq());
         Ok(if is_equal { self.right.rows.next() } else { None })
     }
 

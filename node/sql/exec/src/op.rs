@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use crdb_sql_expr::program::Aggregation;
-use crdb_sql_plan::physical::{Plan, Profile};
+use crdb_sql_plan::physical::Plan;
 use crdb_sql_runtime::context::KeyValues;
 use crdb_value::{Result, Row};
 use futures::FutureExt as _;
@@ -44,21 +44,20 @@ impl<'p> Op<'p> {
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         // Charge every pull, because a parent may loop over empty batches.
         ctx.yield_budget.spend().await?;
-        let spilled = ctx.profile.as_ref().map(Profile::unclaimed_spill);
+        let parent = ctx.enter_operator();
         let (address, mut pull) = match self {
-            Self::Scan(scan) => (scan.identity(), scan.next(ctx).boxed()),
+            Self::Scan(scan) => (scan.address(), scan.next(ctx).boxed()),
             Self::Other(operator, address) => (*address, operator.next(ctx)),
         };
         // Operators nest as deeply as queries do, so the stack may have to grow.
         let rows = std::future::poll_fn(move |cx| {
             crdb_value::stack::maybe_grow(|| pull.as_mut().poll(cx))
         })
-        .await?;
-        if let Some((profile, spilled)) = ctx.profile.as_mut().zip(spilled) {
-            profile.add(address, rows.as_ref().map_or(0, Vec::len));
-            profile.claim_spill(address, spilled);
+        .await;
+        if let Some(parent) = parent {
+            ctx.leave_operator(address, parent, rows.iter().flatten().map(Vec::len).sum());
         }
-        Ok(rows)
+        rows
     }
 
     /// Like [`Self::next`], for a caller that needs full batches whatever LIMIT is above it.
@@ -66,7 +65,16 @@ impl<'p> Op<'p> {
         &mut self,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Option<Vec<Row>>> {
-        let above = std::mem::replace(&mut ctx.rows_wanted, usize::MAX);
+        self.next_wanting(ctx, usize::MAX).await
+    }
+
+    /// Like [`Self::next`], for a caller that expects to need `wanted` more rows.
+    pub(super) async fn next_wanting(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        wanted: usize,
+    ) -> Result<Option<Vec<Row>>> {
+        let above = std::mem::replace(&mut ctx.rows_wanted, wanted);
         let rows = self.next(ctx).await;
         ctx.rows_wanted = above;
         rows
@@ -105,6 +113,22 @@ impl<'p> Op<'p> {
         if let Self::Scan(scan) = self {
             scan.recycle(ctx, row);
         }
+    }
+
+    /// Pulls `count` rows, or as many as there are.
+    pub(super) async fn first_rows(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        count: usize,
+    ) -> Result<Vec<Row>> {
+        self.set_limit_hint(count as u64);
+        let mut first = Vec::new();
+        while first.len() < count
+            && let Some(rows) = self.next_wanting(ctx, count - first.len()).await?
+        {
+            first.extend(rows.into_iter().take(count - first.len()));
+        }
+        Ok(first)
     }
 
     /// Pulls all rows, and reserves memory for them.

@@ -1,27 +1,39 @@
 //! The step that all joins share: matching one left row against right rows, which are in memory or
 //! in a run.
 
-use crdb_sql_plan::physical::Join;
+use crdb_sql_plan::physical::{Join, JoinKind};
 use crdb_sql_runtime::memory::HeldBytes;
 use crdb_sql_runtime::temp::{Run, RunReader, RunWriter};
 use crdb_value::{Datum, Result, Row};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::BuildFn;
+use super::op::{BuildFn, Op};
 
-/// Pads a left row that has no match with NULLs.
-pub(super) fn pad_left(join: &Join, mut row: Row) -> Row {
-    row.resize(join.left_width + join.right_width, Datum::Null);
-    row
+/// Returns the output for two rows. An empty one stands for NULLs.
+fn output(join: &Join, left: &[Datum], right: &[Datum], is_match: bool) -> Row {
+    let value = |at: &usize| {
+        at.checked_sub(join.left_width).map_or_else(|| left.get(*at), |at| right.get(at))
+    };
+    let values = join.output.iter().map(|at| value(at).cloned().unwrap_or_default());
+    values.chain((join.kind == JoinKind::Mark).then_some(Datum::Bool(is_match))).collect()
 }
 
-/// Pads a right row that has no match with NULLs.
+/// Returns the output for a left row that has no match.
+pub(super) fn pad_left(join: &Join, row: &[Datum]) -> Row {
+    output(join, row, &[], false)
+}
+
+/// Returns the output for a right row that has no match.
 pub(super) fn pad_right(join: &Join, row: &[Datum]) -> Row {
-    let mut pair = Vec::with_capacity(join.left_width + row.len());
-    pair.resize(join.left_width, Datum::Null);
-    pair.extend_from_slice(row);
-    pair
+    output(join, &[], row, false)
+}
+
+/// Passes a LIMIT on to the left side, if the join returns a row for each of its rows.
+pub(super) fn pass_limit_hint(join: &Join, left: &mut Op<'_>, rows: u64) {
+    if matches!(join.kind, JoinKind::Left | JoinKind::Mark) {
+        left.set_limit_hint(rows);
+    }
 }
 
 /// Returns the joined row for two rows with equal keys, if they satisfy the join condition.
@@ -33,6 +45,9 @@ pub(super) async fn join_rows(
     build: BuildFn,
 ) -> Result<Option<Row>> {
     ctx.yield_budget.spend().await?;
+    if join.condition.is_none() && join.subquery_filter.is_none() {
+        return Ok(Some(output(join, left, right, true)));
+    }
     let mut pair = [left, right].concat();
     if let Some(condition) = &join.condition
         && !condition.eval_bool(&ctx.eval(), &pair)?
@@ -44,9 +59,8 @@ pub(super) async fn join_rows(
         if !condition.eval_bool(&ctx.eval(), &pair)? {
             return Ok(None);
         }
-        pair.truncate(join.left_width + join.right_width);
     }
-    Ok(Some(pair))
+    Ok(Some(output(join, left, right, true)))
 }
 
 /// Joins a left row with each of `rows` that satisfies the join condition, and marks those in
@@ -68,10 +82,15 @@ pub(super) async fn probe(
         if let Some(matched) = matched.get_mut(at) {
             *matched = true;
         }
-        out.push(pair)?;
+        if join.kind != JoinKind::Anti {
+            out.push(pair)?;
+        }
+        if join.kind.tests_existence() {
+            break;
+        }
     }
     if join.kind.keeps_left() && !found {
-        out.push(pad_left(join, left))?;
+        out.push(pad_left(join, &left))?;
     }
     Ok(())
 }
@@ -134,7 +153,7 @@ impl InnerScan {
         while !out.is_full() {
             let Some(mut right) = self.rows.next().await? else {
                 if join.kind.keeps_left() && !self.found {
-                    out.push(pad_left(join, self.left))?;
+                    out.push(pad_left(join, &self.left))?;
                 }
                 return Ok(None);
             };
@@ -144,7 +163,12 @@ impl InnerScan {
                 if let Some(byte) = inner.matched.get_mut(self.nth / 8) {
                     *byte |= 1 << (self.nth % 8);
                 }
-                out.push(pair)?;
+                if join.kind != JoinKind::Anti {
+                    out.push(pair)?;
+                }
+                if join.kind.tests_existence() {
+                    return Ok(None);
+                }
             }
             self.nth += 1;
         }

@@ -4,14 +4,15 @@
 use std::sync::Arc;
 
 use crdb_sql_expr::SlotValue;
-use crdb_sql_plan::physical::{Plan, QueryPlan, SlotKind, SlotPlan};
+use crdb_sql_plan::physical::{Plan, QueryPlan, SlotKind, SlotPlan, SubqueryKind};
 use crdb_value::{Datum, Result, Row, SqlError};
 
 use super::ExecCtx;
-use super::apply::{column_array, scalar};
+use super::apply::subquery;
 use super::batch::project;
 use super::build::build;
 use super::scan::read_point;
+use super::spill::collect_set;
 
 impl ExecCtx<'_> {
     /// Runs the uncorrelated subqueries, each once.
@@ -38,13 +39,18 @@ impl ExecCtx<'_> {
     }
 
     async fn slot_value(&mut self, slot: &SlotPlan) -> Result<SlotValue> {
-        let rows = build(&slot.plan).drain(self).await?;
-        Ok(match slot.kind {
-            SlotKind::Scalar => SlotValue::Value(scalar(rows)?),
-            SlotKind::Exists => SlotValue::Value(Datum::Bool(!rows.is_empty())),
-            SlotKind::Array(elem) => SlotValue::Value(column_array(elem, rows)),
-            SlotKind::Rows => SlotValue::Rows(Arc::new(self.slot_rows(rows).await?)),
-        })
+        let Some(plan) = &slot.plan else { return Ok(SlotValue::Value(Datum::Null)) };
+        let kind = match slot.kind {
+            SlotKind::Scalar => SubqueryKind::Scalar,
+            SlotKind::Exists => SubqueryKind::Exists,
+            SlotKind::Array(elem) => SubqueryKind::Array(elem),
+            SlotKind::Rows => {
+                return Ok(SlotValue::Rows(Arc::new(collect_set(self, build(plan)).await?)));
+            }
+        };
+        let value = subquery(self, kind, build(plan), &[]).await?;
+        self.reserve_memory(value.memory())?;
+        Ok(SlotValue::Value(value))
     }
 
     /// Runs a query to completion and buffers all its rows.

@@ -47,6 +47,10 @@ impl Operator for UnionAllOp<'_> {
         self.left = None;
         self.right.next(ctx).await
     }
+
+    fn set_limit_hint(&mut self, rows: u64) {
+        self.left.iter_mut().chain([&mut self.right]).for_each(|it| it.set_limit_hint(rows));
+    }
 }
 
 /// The operator that passes its input through a [`HashFilter`]. It streams until that spills.

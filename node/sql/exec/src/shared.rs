@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use crdb_sql_expr::row_memory;
+use crdb_sql_expr::{Expr, row_memory};
 use crdb_sql_plan::physical::Plan;
 use crdb_sql_runtime::memory::HeldBytes;
 use crdb_sql_runtime::temp::{RunReader, RunWriter, StoredRows};
@@ -17,14 +17,20 @@ use super::op::{BuildFn, Op, Operator};
 pub(super) struct SharedOp<'p> {
     number: usize,
     plan: &'p Plan,
+    arguments: &'p [Expr],
     build: BuildFn,
     /// The rows, the number of those in memory that were returned, and a reader of the others.
     reading: Option<(Arc<StoredRows>, usize, RunReader)>,
 }
 
 impl<'p> SharedOp<'p> {
-    pub(super) fn new(number: usize, plan: &'p Plan, build: BuildFn) -> Self {
-        Self { number, plan, build, reading: None }
+    pub(super) fn new(
+        number: usize,
+        plan: &'p Plan,
+        arguments: &'p [Expr],
+        build: BuildFn,
+    ) -> Self {
+        Self { number, plan, arguments, build, reading: None }
     }
 
     /// Returns the rows, and runs the query unless another reference has.
@@ -33,7 +39,12 @@ impl<'p> SharedOp<'p> {
             return Ok(Arc::clone(rows));
         }
         let before = ctx.memory;
-        let rows = Arc::new(store(ctx, (self.build)(self.plan)).await?);
+        let outer =
+            self.arguments.iter().map(|e| e.eval(&ctx.eval(), &[])).collect::<Result<_>>()?;
+        ctx.outer.push(outer);
+        let rows = store(ctx, (self.build)(self.plan)).await;
+        ctx.outer.pop();
+        let rows = Arc::new(rows?);
         ctx.memory = before;
         ctx.shared.insert(self.number, Arc::clone(&rows));
         Ok(rows)
@@ -62,6 +73,27 @@ impl Operator for SharedOp<'_> {
             }
         }
         Ok((!out.rows.is_empty()).then_some(out.rows))
+    }
+}
+
+/// The operator that discards the rows of correlated WITH queries before its input runs.
+pub(super) struct ScopeOp<'p> {
+    pub(super) input: Op<'p>,
+    /// The numbers of the queries, until the first pull.
+    pub(super) numbers: &'p [usize],
+}
+
+#[async_trait]
+impl Operator for ScopeOp<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        for number in std::mem::take(&mut self.numbers) {
+            ctx.shared.remove(number);
+        }
+        self.input.next(ctx).await
+    }
+
+    fn set_limit_hint(&mut self, rows: u64) {
+        self.input.set_limit_hint(rows);
     }
 }
 

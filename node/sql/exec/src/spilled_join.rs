@@ -14,7 +14,7 @@
 
 use async_trait::async_trait;
 use crdb_sql_expr::row_memory;
-use crdb_sql_plan::physical::Join;
+use crdb_sql_plan::physical::{Join, JoinKind};
 use crdb_sql_runtime::memory::HeldBytes;
 use crdb_sql_runtime::temp::{Entry, Run, RunWriter};
 use crdb_value::{Datum, Result, Row, RowMap, SqlError};
@@ -242,7 +242,7 @@ impl<'p> GraceJoin<'p> {
             }
             keys.strip(&mut row);
             if side == Side::Left && join.kind.keeps_left() {
-                spill_result(ctx, &mut padded, position, pad_left(join, row)).await?;
+                spill_result(ctx, &mut padded, position, pad_left(join, &row)).await?;
             } else if side == Side::Right && join.kind.keeps_right() {
                 ctx.spill(&mut padded, position, &pad_right(join, &row)).await?;
             }
@@ -335,11 +335,16 @@ impl<'p> GraceJoin<'p> {
                 let Some((right, matched)) = table.rows.get_mut(*at) else { continue };
                 if let Some(pair) = join_rows(ctx, join, &row, &right.row, self.build).await? {
                     (found, *matched) = (true, true);
-                    spill_result(ctx, &mut results, position, pair).await?;
+                    if join.kind != JoinKind::Anti {
+                        spill_result(ctx, &mut results, position, pair).await?;
+                    }
+                    if join.kind.tests_existence() {
+                        break;
+                    }
                 }
             }
             if join.kind.keeps_left() && !found {
-                spill_result(ctx, &mut results, position, pad_left(join, row)).await?;
+                spill_result(ctx, &mut results, position, pad_left(join, &row)).await?;
             }
         }
         self.results.push(ctx.finish_run(results).await?);
@@ -375,7 +380,7 @@ impl<'p> GraceJoin<'p> {
                 row.push(index.clone());
                 ctx.spill(&mut results, position, &row).await?;
             } else if self.join.kind.keeps_left() {
-                spill_result(ctx, &mut results, position, pad_left(self.join, row)).await?;
+                spill_result(ctx, &mut results, position, pad_left(self.join, &row)).await?;
             }
         }
         self.results.push(ctx.finish_run(results).await?);
@@ -391,5 +396,5 @@ async fn spill_result(
     mut row: Row,
 ) -> Result<()> {
     row.push(Datum::Null);
-    ctx.spill(results, position, &row).await
+    ctx.spill(results, position, &row).await.map(drop)
 }

@@ -2,34 +2,88 @@
 
 use async_trait::async_trait;
 use crdb_sql_expr::func::{json, op, regexp_matches, regexp_split};
-use crdb_sql_expr::{Expr, SrfKind};
+use crdb_sql_expr::{EvalCtx, Expr, SrfKind};
+use crdb_sql_runtime::memory::HeldBytes;
 use crdb_value::{Datum, Decimal, Json, Result, Row, SqlError, SqlState, SqlType};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::op::{Op, Operator};
+use super::peek::PeekableOp;
 
-/// The operator that expands each input row by the results of set-returning functions. A single
-/// integer series is streamed, so its length is not limited by memory.
+/// The operator that expands each input row by the results of set-returning functions, side by
+/// side. Series are streamed, so their length is not limited by memory.
 pub(super) struct ProjectSetOp<'p> {
-    input: Op<'p>,
+    input: PeekableOp<'p>,
     calls: &'p [(SrfKind, Vec<Expr>)],
-    /// Input rows that have not been expanded yet.
-    rows: std::vec::IntoIter<Row>,
-    series: Option<Series>,
+    /// The row that is being expanded.
+    row: Row,
+    /// The remaining results of each call for `row`.
+    results: Vec<Results>,
+    held: HeldBytes,
 }
 
-/// The remainder of an integer series.
+/// The remaining results of a call.
+enum Results {
+    List(std::vec::IntoIter<Datum>),
+    Series(Series),
+}
+
+/// The remainder of a series.
 struct Series {
-    row: Row,
-    next: Option<i64>,
-    to: i64,
-    step: i64,
+    /// The first value until it is returned, and from then on the last one that was.
+    at: Datum,
+    has_started: bool,
+    to: Datum,
+    step: Datum,
+    is_rising: bool,
 }
 
 impl<'p> ProjectSetOp<'p> {
     pub(super) fn new(input: Op<'p>, calls: &'p [(SrfKind, Vec<Expr>)]) -> Self {
-        Self { input, calls, rows: Vec::new().into_iter(), series: None }
+        Self {
+            input: PeekableOp::new(input),
+            calls,
+            row: Row::new(),
+            results: Vec::new(),
+            held: HeldBytes::default(),
+        }
+    }
+
+    /// Calls the functions for the next input row. Returns false at the end.
+    async fn start_row(&mut self, ctx: &mut ExecCtx<'_>) -> Result<bool> {
+        (self.results, self.held) = (Vec::new(), HeldBytes::default());
+        let Some(row) = self.input.next(ctx).await? else { return Ok(false) };
+        for (kind, args) in self.calls {
+            let args: Row =
+                args.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?;
+            let results = call(&ctx.eval(), *kind, &args)?;
+            if let Results::List(values) = &results {
+                ctx.hold(&mut self.held, size_of_val(values.as_slice()))?;
+            }
+            self.results.push(results);
+        }
+        self.row = row;
+        Ok(true)
+    }
+
+    /// Returns the row with the next result of each call, or NULL for a call that has no more.
+    fn expand(&mut self, eval: &EvalCtx<'_>) -> Result<Option<Row>> {
+        let (mut row, mut has_result) =
+            (Row::with_capacity(self.row.len() + self.results.len()), false);
+        row.extend_from_slice(&self.row);
+        for results in &mut self.results {
+            let value = match results {
+                Results::List(values) => values.next(),
+                Results::Series(series) => series.next(eval)?,
+            };
+            if value.is_none() {
+                *results = Results::List(Vec::new().into_iter());
+            }
+            has_result |= value.is_some();
+            row.push(value.unwrap_or_default());
+        }
+        Ok(has_result.then_some(row))
     }
 }
 
@@ -39,26 +93,10 @@ impl Operator for ProjectSetOp<'_> {
         let mut out = OutputBatch::new(ctx);
         while !out.is_full() {
             ctx.yield_budget.spend().await?;
-            if let Some(series) = &mut self.series {
-                match series.next() {
-                    Some(row) => out.push(row)?,
-                    None => self.series = None,
-                }
-            } else if let Some(row) = self.rows.next() {
-                match self.calls {
-                    [(SrfKind::Series, args)] => self.series = Series::new(ctx, row, args)?,
-                    calls => {
-                        let before = ctx.memory;
-                        for row in project_set(ctx, &row, calls).await? {
-                            out.push(row)?;
-                        }
-                        ctx.memory = before;
-                    }
-                }
-            } else if let Some(rows) = self.input.next(ctx).await? {
-                self.rows = rows.into_iter();
-            } else {
-                break;
+            match self.expand(&ctx.eval())? {
+                Some(row) => out.push(row)?,
+                None if self.start_row(ctx).await? => {}
+                None => break,
             }
         }
         Ok((!out.rows.is_empty()).then_some(out.rows))
@@ -66,107 +104,89 @@ impl Operator for ProjectSetOp<'_> {
 }
 
 impl Series {
-    /// Starts a series, or returns `None` if an argument is NULL.
-    fn new(ctx: &ExecCtx<'_>, row: Row, args: &[Expr]) -> Result<Option<Self>> {
-        let args = args.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<Vec<_>>>()?;
-        let (from, to, step) = match args.as_slice() {
-            [Datum::Int(from), Datum::Int(to)] => (*from, *to, 1),
-            [Datum::Int(_), Datum::Int(_), Datum::Int(0)] => return Err(zero_step_error()),
-            [Datum::Int(from), Datum::Int(to), Datum::Int(step)] => (*from, *to, *step),
-            _ => return Ok(None),
+    fn new(from: &Datum, to: &Datum, step: Datum) -> Result<Self> {
+        for (value, name) in [(from, "start value"), (to, "stop value"), (&step, "step size")] {
+            if let Datum::Decimal(value) = value
+                && !matches!(**value, Decimal::Finite(_))
+            {
+                let message = format!(
+                    "{name} cannot be {}",
+                    if **value == Decimal::NaN { "NaN" } else { "infinity" }
+                );
+                return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
+            }
+        }
+        let sign = match &step {
+            Datum::Int(step) => step.cmp(&0),
+            Datum::Decimal(step) => step.as_ref().cmp(&Decimal::zero()),
+            Datum::Interval(step) => step.total_micros().cmp(&0),
+            _ => return Err(SqlError::internal("the step of a series has an unknown type")),
         };
-        Ok(Some(Self { row, next: Some(from), to, step }))
+        if sign.is_eq() {
+            return Err(zero_step_error());
+        }
+        Ok(Self {
+            at: from.clone(),
+            has_started: false,
+            to: to.clone(),
+            step,
+            is_rising: sign.is_gt(),
+        })
     }
 
-    fn next(&mut self) -> Option<Row> {
-        let (to, up) = (self.to, self.step > 0);
-        let value = self.next.filter(|v| if up { *v <= to } else { *v >= to })?;
-        self.next = value.checked_add(self.step);
-        let mut row = Vec::with_capacity(self.row.len() + 1);
-        row.extend_from_slice(&self.row);
-        row.push(Datum::Int(value));
-        Some(row)
+    fn next(&mut self, eval: &EvalCtx<'_>) -> Result<Option<Datum>> {
+        if std::mem::replace(&mut self.has_started, true) {
+            self.at = match (&self.at, &self.step) {
+                (Datum::Int(at), Datum::Int(step)) => match at.checked_add(*step) {
+                    Some(sum) => Datum::Int(sum),
+                    None => return Ok(None),
+                },
+                (Datum::Decimal(at), Datum::Decimal(step)) => Datum::decimal(at.add(step)?),
+                (at, step) => {
+                    let ty = if let Datum::TimestampTz(_) = at {
+                        SqlType::TimestampTz
+                    } else {
+                        SqlType::Timestamp
+                    };
+                    let missing = || SqlError::internal("there is no timestamp + interval");
+                    (op::binary("+", ty, SqlType::Interval).ok_or_else(missing)?.f)(eval, at, step)?
+                }
+            };
+        }
+        let is_within = if self.is_rising { self.at <= self.to } else { self.at >= self.to };
+        Ok(is_within.then(|| self.at.clone()))
     }
-}
-
-/// Expands a row by the results of all calls side by side, padding shorter results with NULL.
-async fn project_set(
-    ctx: &mut ExecCtx<'_>,
-    row: &Row,
-    calls: &[(SrfKind, Vec<Expr>)],
-) -> Result<Vec<Row>> {
-    let mut columns = Vec::with_capacity(calls.len());
-    for (kind, args) in calls {
-        let args = args.iter().map(|e| e.eval(&ctx.eval(), row)).collect::<Result<Vec<Datum>>>()?;
-        let values = call(ctx, *kind, &args).await?;
-        ctx.reserve_memory(values.len().saturating_mul(size_of::<Datum>()))?;
-        columns.push(values);
-    }
-    let height = columns.iter().map(Vec::len).max().unwrap_or(0);
-    let mut columns: Vec<_> = columns.into_iter().map(Vec::into_iter).collect();
-    let mut out = Vec::with_capacity(height);
-    for _ in 0..height {
-        ctx.yield_budget.spend().await?;
-        let mut next = Vec::with_capacity(row.len() + columns.len());
-        next.extend_from_slice(row);
-        next.extend(columns.iter_mut().map(|c| c.next().unwrap_or_default()));
-        out.push(next);
-    }
-    Ok(out)
 }
 
 fn zero_step_error() -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
 }
 
-/// Reserves memory for `count` values before they are built.
-fn reserve(ctx: &mut ExecCtx<'_>, count: usize) -> Result<()> {
-    ctx.reserve_memory(count.saturating_mul(size_of::<Datum>()))
-}
-
-async fn call(ctx: &mut ExecCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Vec<Datum>> {
-    if args.iter().any(Datum::is_null) {
-        return Ok(Vec::new());
-    }
-    match (kind, args) {
-        (SrfKind::Series, [Datum::Int(from), Datum::Int(to), rest @ ..]) => {
-            let step = match rest {
-                [Datum::Int(step)] => *step,
-                _ => 1,
-            };
-            series(ctx, *from, *to, step).await
+fn call(eval: &EvalCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Results> {
+    use SrfKind::{SeriesNumeric, SeriesTimestamp, SeriesTimestampTz};
+    let series = |from, to, step| Series::new(from, to, step).map(Results::Series);
+    let values = match (kind, args) {
+        _ if args.iter().any(Datum::is_null) => Vec::new(),
+        (SrfKind::Series, [from, to]) => return series(from, to, Datum::Int(1)),
+        (SeriesNumeric, [from, to]) => {
+            return series(from, to, Datum::decimal(Decimal::from(1i64)));
         }
-        (SrfKind::SeriesNumeric, [Datum::Decimal(from), Datum::Decimal(to), rest @ ..]) => {
-            let step = match rest {
-                [Datum::Decimal(step)] => step.as_ref().clone(),
-                _ => Decimal::from(1i64),
-            };
-            let zero = Decimal::zero();
-            if step == zero {
-                return Err(zero_step_error());
-            }
-            let mut out = Vec::new();
-            let mut at = from.as_ref().clone();
-            while (step > zero && at <= **to) || (step < zero && at >= **to) {
-                ctx.yield_budget.spend().await?;
-                reserve(ctx, 4)?;
-                out.push(Datum::decimal(at.clone()));
-                at = at.add(&step)?;
-            }
-            Ok(out)
+        (
+            SrfKind::Series | SeriesNumeric | SeriesTimestamp | SeriesTimestampTz,
+            [from, to, step],
+        ) => {
+            return series(from, to, step.clone());
         }
-        (SrfKind::SeriesTimestamp | SrfKind::SeriesTimestampTz, [from, to, step]) => {
-            series_time(ctx, from, to, step).await
-        }
-        (SrfKind::Unnest, [Datum::Array(array)]) => Ok(array.items.clone()),
+        (SrfKind::Unnest, [Datum::Array(array)]) => array.items.clone(),
         (SrfKind::Subscripts, [Datum::Array(array), Datum::Int(1)]) => {
-            Ok((1..=array.items.len()).map(|i| Datum::Int(i64::try_from(i).unwrap_or(0))).collect())
+            (1..).take(array.items.len()).map(Datum::Int).collect()
         }
-        (SrfKind::RegexpMatches, _) => regexp_matches(&ctx.eval(), args),
-        (SrfKind::RegexpSplit, _) => regexp_split(&ctx.eval(), args),
-        (_, [Datum::Json(value)]) => json_members(kind, value),
-        _ => Ok(Vec::new()),
-    }
+        (SrfKind::RegexpMatches, _) => regexp_matches(eval, args)?,
+        (SrfKind::RegexpSplit, _) => regexp_split(eval, args)?,
+        (_, [Datum::Json(value)]) => json_members(kind, value)?,
+        _ => Vec::new(),
+    };
+    Ok(Results::List(values.into_iter()))
 }
 
 fn json_members(kind: SrfKind, value: &Json) -> Result<Vec<Datum>> {
@@ -184,53 +204,4 @@ fn json_members(kind: SrfKind, value: &Json) -> Result<Vec<Datum>> {
 
 fn not_json_error(wanted: &str) -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("the JSON value is not {wanted}"))
-}
-
-async fn series(ctx: &mut ExecCtx<'_>, from: i64, to: i64, step: i64) -> Result<Vec<Datum>> {
-    if step == 0 {
-        return Err(zero_step_error());
-    }
-    let distance = i128::from(to) - i128::from(from);
-    let count = distance / i128::from(step) + 1;
-    if (distance > 0) != (step > 0) && distance != 0 {
-        return Ok(Vec::new());
-    }
-    let count = usize::try_from(count).unwrap_or(usize::MAX);
-    reserve(ctx, count)?;
-    let mut out = Vec::with_capacity(count);
-    let mut at = Some(from);
-    while let Some(value) = at.filter(|v| if step > 0 { *v <= to } else { *v >= to }) {
-        ctx.yield_budget.spend().await?;
-        out.push(Datum::Int(value));
-        at = value.checked_add(step);
-    }
-    Ok(out)
-}
-
-async fn series_time(
-    ctx: &mut ExecCtx<'_>,
-    from: &Datum,
-    to: &Datum,
-    step: &Datum,
-) -> Result<Vec<Datum>> {
-    let Datum::Interval(interval) = step else { return Ok(Vec::new()) };
-    let forward = match interval.total_micros() {
-        0 => return Err(zero_step_error()),
-        n => n > 0,
-    };
-    let ty = match from {
-        Datum::TimestampTz(_) => SqlType::TimestampTz,
-        _ => SqlType::Timestamp,
-    };
-    let plus = op::binary("+", ty, SqlType::Interval)
-        .ok_or_else(|| SqlError::internal("there is no operator for timestamp + interval"))?;
-    let mut out = Vec::new();
-    let mut at = from.clone();
-    while if forward { at <= *to } else { at >= *to } {
-        ctx.yield_budget.spend().await?;
-        reserve(ctx, 1)?;
-        out.push(at.clone());
-        at = (plus.f)(&ctx.eval(), &at, step)?;
-    }
-    Ok(out)
 }

@@ -102,23 +102,6 @@ impl Operator for OrdinalityOp<'_> {
     }
 }
 
-/// The operator that runs its input in an enclosing query's scope, without the innermost
-/// `levels` outer rows.
-pub(super) struct EnclosingOp<'p> {
-    pub(super) input: Op<'p>,
-    pub(super) levels: usize,
-}
-
-#[async_trait]
-impl Operator for EnclosingOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let inner = ctx.outer.split_off(ctx.outer.len().saturating_sub(self.levels));
-        let rows = self.input.next(ctx).await;
-        ctx.outer.extend(inner);
-        rows
-    }
-}
-
 /// The operator for LIMIT and OFFSET.
 pub(super) struct LimitOp<'p> {
     input: Op<'p>,
@@ -153,11 +136,8 @@ impl Operator for LimitOp<'_> {
             return Ok(None);
         }
         let count = |rows: u64| usize::try_from(rows).unwrap_or(usize::MAX);
-        let above = ctx.rows_wanted;
-        ctx.rows_wanted = count(pass).min(above).saturating_add(count(skip));
-        let rows = self.input.next(ctx).await;
-        ctx.rows_wanted = above;
-        let Some(mut rows) = rows? else { return Ok(None) };
+        let wanted = count(pass).min(ctx.rows_wanted).saturating_add(count(skip));
+        let Some(mut rows) = self.input.next_wanting(ctx, wanted).await? else { return Ok(None) };
         let have = u64::try_from(rows.len()).unwrap_or(u64::MAX);
         let skipped = skip.min(have);
         rows.drain(..count(skipped));

@@ -5,9 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdb_keys::Key;
 use crdb_kv::{CommitOutcome, ReadOptions, TxnError};
-use crdb_proto::kv::{Isolation, LockStrength, WaitPolicy};
+use crdb_proto::kv::{Isolation, LockStrength, Response, WaitPolicy, response};
 use crdb_sql_catalog::TableDesc;
-use crdb_sql_plan::physical::{LockWait, RowLock};
+use crdb_sql_plan::physical::{LockWait, RowLock, Work};
 use crdb_sql_runtime::activity::{CancelFlag, WriteFlag};
 use crdb_sql_runtime::kv::{Batch, Reply, txn_error};
 use crdb_value::{Result, SqlError, SqlState};
@@ -27,6 +27,8 @@ pub struct StatementTxn<'a> {
     pub(super) validates_reads: bool,
     /// The inserted key that made the last write fail, because it exists.
     pub(super) duplicate: Option<Key>,
+    /// The reads that the profile has not counted yet, if there is one.
+    pub(super) work: Option<Work>,
     lock_timeout: Duration,
 }
 
@@ -70,6 +72,7 @@ impl<'a> StatementTxn<'a> {
             locks_reads: false,
             validates_reads: false,
             duplicate: None,
+            work: None,
             lock_timeout,
         }
     }
@@ -82,6 +85,7 @@ impl<'a> StatementTxn<'a> {
             locks_reads: false,
             validates_reads: false,
             duplicate: None,
+            work: None,
             lock_timeout,
         }
     }
@@ -108,7 +112,22 @@ impl<'a> StatementTxn<'a> {
         }
         let options = self.options(LockWait::Block);
         let responses = self.kv()?.read(batch.into_requests(), options).await.map_err(txn_error)?;
-        Ok(Reply { responses })
+        Ok(self.count(responses))
+    }
+
+    fn count(&mut self, responses: Vec<Response>) -> Reply {
+        if let Some(work) = &mut self.work {
+            let rows = responses.iter().map(|it| match &it.kind {
+                Some(response::Kind::Get(get)) => u64::from(get.value.is_some()),
+                Some(response::Kind::Scan(scan)) => scan
+                    .program
+                    .as_ref()
+                    .map_or(scan.count.max(scan.rows.len() as u64), |it| it.rows_read),
+                _ => 0,
+            });
+            work.add(Work { rows_read: rows.sum(), round_trips: 1, spilled_bytes: 0 });
+        }
+        Reply { responses }
     }
 
     /// Prefetches a batch for a later [`Self::read`], or with a `budget` for a later
@@ -129,7 +148,7 @@ impl<'a> StatementTxn<'a> {
         let Some(lock) = lock else { return self.read(batch).await };
         let options = self.options(lock.wait);
         let read = self.kv()?.read(batch.into_requests(), options).await;
-        Ok(Reply { responses: read.map_err(|error| read_error(error, table))? })
+        Ok(self.count(read.map_err(|error| read_error(error, table))?))
     }
 
     /// Like [`Self::read_locking`], for a batch of gets whose rows may total at most `budget`
@@ -147,7 +166,7 @@ impl<'a> StatementTxn<'a> {
         let wait = lock.map_or(LockWait::Block, |lock| lock.wait);
         let options = ReadOptions { budget_bytes: budget as u64, ..self.options(wait) };
         match self.kv()?.read(batch.into_requests(), options).await {
-            Ok(responses) => Ok(LookupResult::Found(Reply { responses })),
+            Ok(responses) => Ok(LookupResult::Found(self.count(responses))),
             Err(TxnError::OverBudget { largest }) => Ok(LookupResult::OverBudget(largest)),
             Err(error) => Err(read_error(error, table)),
         }

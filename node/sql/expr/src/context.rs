@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crdb_value::{Datum, Result, Row, RowSet, SqlError};
+use crdb_value::{Datum, Result, Row, SqlError};
 
-use super::Env;
+use super::env::Env;
+use super::slot_rows::SlotRows;
 
 /// The result of an uncorrelated subquery, which ran before the main query.
 #[derive(Clone, Debug)]
@@ -17,35 +18,6 @@ pub enum SlotValue {
     Failed(SqlError),
 }
 
-/// The rows of a subquery for membership tests.
-#[derive(Debug, Default)]
-pub struct SlotRows {
-    pub rows: Vec<Row>,
-    /// The rows that contain no NULL, hashed.
-    pub set: RowSet,
-    /// Whether any row contains a NULL.
-    pub(crate) has_null: bool,
-}
-
-impl SlotRows {
-    pub fn with_capacity(rows: usize) -> Self {
-        Self {
-            rows: Vec::with_capacity(rows),
-            set: RowSet::with_capacity_and_hasher(rows, Default::default()),
-            has_null: false,
-        }
-    }
-
-    pub fn push(&mut self, row: Row) {
-        if row.iter().any(Datum::is_null) {
-            self.has_null = true;
-        } else {
-            self.set.insert(row.clone());
-        }
-        self.rows.push(row);
-    }
-}
-
 /// The inputs of an expression other than its row.
 pub struct EvalCtx<'a> {
     pub env: &'a Env,
@@ -55,12 +27,14 @@ pub struct EvalCtx<'a> {
     pub outer: &'a [Row],
     /// The results of uncorrelated subqueries.
     pub slots: &'a [SlotValue],
+    /// The values of the nearest `Let`.
+    pub bound: &'a [Datum],
 }
 
 impl<'a> EvalCtx<'a> {
     /// Creates a context without parameters, outer rows or subqueries.
     pub fn new(env: &'a Env) -> Self {
-        Self { env, params: &[], outer: &[], slots: &[] }
+        Self { env, params: &[], outer: &[], slots: &[], bound: &[] }
     }
 
     /// Returns the rows of an uncorrelated subquery.

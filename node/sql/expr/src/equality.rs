@@ -63,6 +63,8 @@ impl<U: PartialEq> PartialEq for Expr<U> {
             Array { elem: a, items: b }
             Record { 0: a, 1: b }
             Subscript { 0: a, 1: b }
+            Let { values: a, body: b }
+            Bound { 0: a }
             Unplanned { 0: a, 1: b }
         }
     }

@@ -1,12 +1,12 @@
 //! Evaluation of scalar expressions.
 
 use std::borrow::Cow;
-use std::cmp::Ordering;
 use std::sync::Arc;
 
 use crdb_value::{Datum, Record, Result, SqlError, SqlState, cast};
 
-use super::{CmpOp, EvalCtx, Expr, SlotRows, SlotValue};
+use super::slot_rows::{any_all, compare_rows};
+use super::{EvalCtx, Expr, SlotValue};
 
 /// Fails if the operands together exceed the size limit.
 fn check_size<'d>(ctx: &EvalCtx<'_>, operands: impl IntoIterator<Item = &'d Datum>) -> Result<()> {
@@ -54,26 +54,6 @@ fn missing_input_error(what: &str) -> SqlError {
 /// Converts a three-valued boolean to a datum.
 fn bool_to_datum(value: Option<bool>) -> Datum {
     value.map_or(Datum::Null, Datum::Bool)
-}
-
-/// Compares two rows in three-valued logic. `None` means unknown.
-pub(crate) fn compare_rows(op: CmpOp, left: &[Datum], right: &[Datum]) -> Option<bool> {
-    let mut unknown = false;
-    for (l, r) in left.iter().zip(right) {
-        if l.is_null() || r.is_null() {
-            if !matches!(op, CmpOp::Eq | CmpOp::NotEq) {
-                return None;
-            }
-            unknown = true;
-            continue;
-        }
-        match l.cmp(r) {
-            Ordering::Equal => {}
-            // One differing column decides `=` and `<>`, regardless of NULLs.
-            order => return Some(op.is_satisfied_by(order)),
-        }
-    }
-    if unknown { None } else { Some(op.is_satisfied_by(Ordering::Equal)) }
 }
 
 impl Expr {
@@ -233,7 +213,7 @@ impl Expr {
             Self::InSlot { left, slot, op, all } => {
                 let rows = ctx.slot_rows(*slot)?;
                 let left = left.iter().map(|e| e.eval(ctx, row)).collect::<Result<Vec<Datum>>>()?;
-                bool_to_datum(quantified(*op, *all, &left, rows))
+                bool_to_datum(rows.compare(*op, *all, &left)?)
             }
             Self::Quantified { left, op, array, all } => {
                 let left = left.eval_ref(ctx, row)?;
@@ -261,7 +241,13 @@ impl Expr {
                 let values = items.iter().map(|i| i.eval(ctx, row)).collect::<Result<_>>()?;
                 checked_record(ctx, Record { fields: Arc::clone(fields), values })?
             }
-
+            Self::Let { values, body } => {
+                let bound = values.iter().map(|e| e.eval(ctx, row)).collect::<Result<Vec<_>>>()?;
+                body.eval(&EvalCtx { bound: &bound, ..*ctx }, row)?
+            }
+            Self::Bound(at) => {
+                ctx.bound.get(*at).cloned().ok_or_else(|| missing_input_error("bound value"))?
+            }
             _ => return Err(SqlError::internal("this kind of expression cannot be evaluated")),
         })
     }
@@ -287,32 +273,4 @@ impl Expr {
 pub fn srf_not_allowed(place: &str) -> SqlError {
     let message = format!("set-returning functions are not allowed in {place}");
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-}
-
-/// Combines the comparison results of ANY, or of ALL if `all` is set.
-pub(crate) fn any_all(all: bool, results: impl Iterator<Item = Option<bool>>) -> Option<bool> {
-    let mut unknown = false;
-    for result in results {
-        match result {
-            Some(r) if r != all => return Some(!all),
-            Some(_) => {}
-            None => unknown = true,
-        }
-    }
-    if unknown { None } else { Some(all) }
-}
-
-/// Evaluates `left op ANY (rows)`, or ALL if `all` is set.
-pub fn quantified(op: CmpOp, all: bool, left: &[Datum], rows: &SlotRows) -> Option<bool> {
-    let by_hash = !left.iter().any(Datum::is_null)
-        && ((op == CmpOp::Eq && !all) || (op == CmpOp::NotEq && all));
-    if by_hash {
-        if rows.set.contains(left) {
-            return Some(!all);
-        }
-        if !rows.has_null {
-            return Some(all);
-        }
-    }
-    any_all(all, rows.rows.iter().map(|row| compare_rows(op, left, row)))
 }

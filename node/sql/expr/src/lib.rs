@@ -6,6 +6,7 @@
 
 #![allow(missing_docs, reason = "only the SQL layer uses this crate; its API is `crdb-sql`")]
 
+mod comparison;
 mod context;
 mod env;
 mod equality;
@@ -14,67 +15,23 @@ pub mod func;
 pub(crate) mod like;
 pub(crate) mod posix;
 pub mod program;
+mod slot_rows;
 mod vars;
 mod walk;
 
 use std::convert::Infallible;
 
-pub use context::{EvalCtx, SlotRows, SlotValue};
+pub use comparison::CmpOp;
+pub use context::{EvalCtx, SlotValue};
 use crdb_value::{Datum, Fields, SqlType, TypeSpec};
 pub use env::{Env, NodeEnv, RandomState, TxnVariables, VarChange, backend_pid};
-pub(crate) use eval::any_all;
-pub use eval::{quantified, srf_not_allowed};
+pub use eval::srf_not_allowed;
+pub(crate) use slot_rows::any_all;
+pub use slot_rows::{RowTest, SlotRows, compare_rows};
 pub use vars::{DUMPED_DIALECT, Vars};
 
 use crate::func::agg::AggKind;
 use crate::func::{BinaryFn, Builtin};
-
-/// A comparison operator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CmpOp {
-    Eq,
-    NotEq,
-    Lt,
-    LtEq,
-    Gt,
-    GtEq,
-}
-
-impl CmpOp {
-    /// Whether operands that compare as `order` satisfy the operator.
-    pub fn is_satisfied_by(self, order: std::cmp::Ordering) -> bool {
-        match self {
-            Self::Eq => order.is_eq(),
-            Self::NotEq => order.is_ne(),
-            Self::Lt => order.is_lt(),
-            Self::LtEq => order.is_le(),
-            Self::Gt => order.is_gt(),
-            Self::GtEq => order.is_ge(),
-        }
-    }
-
-    /// Returns the equivalent operator for swapped operands.
-    pub fn swapped(self) -> Self {
-        match self {
-            Self::Lt => Self::Gt,
-            Self::LtEq => Self::GtEq,
-            Self::Gt => Self::Lt,
-            Self::GtEq => Self::LtEq,
-            same => same,
-        }
-    }
-
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Eq => "=",
-            Self::NotEq => "<>",
-            Self::Lt => "<",
-            Self::LtEq => "<=",
-            Self::Gt => ">",
-            Self::GtEq => ">=",
-        }
-    }
-}
 
 /// A reference to a built-in function, compared by identity.
 #[derive(Clone, Copy)]
@@ -150,7 +107,7 @@ pub struct SortKey {
 #[derive(Clone, Debug)]
 pub enum Expr<U = Infallible> {
     Const(Datum),
-    /// A column of the input row.
+    /// A column of the input row: its position, or its id in a logical plan.
     Column(usize),
     /// A column of an outer query's current row. Level 1 is the nearest query.
     Outer {
@@ -216,6 +173,13 @@ pub enum Expr<U = Infallible> {
     Record(Fields, Vec<Self>),
     /// `array[index]`, or the field of a record with that number; both count from 1.
     Subscript(Box<Self>, Box<Self>),
+    /// Evaluates `values` once each, and then `body`, which may read them several times.
+    Let {
+        values: Vec<Self>,
+        body: Box<Self>,
+    },
+    /// A value of the nearest [`Self::Let`].
+    Bound(usize),
     /// A subexpression that needs its own plan operator, with its operands.
     Unplanned(U, Vec<Self>),
 }

@@ -23,7 +23,14 @@ macro_rules! each_child {
             | Self::Column(_)
             | Self::Outer { .. }
             | Self::Param(_)
+            | Self::Bound(_)
             | Self::Slot(_) => Ok(()),
+            Self::Let { values, body } => {
+                for value in values {
+                    $f(value)?;
+                }
+                $f(body)
+            }
             Self::Binary(_, l, r)
             | Self::Compare(_, l, r)
             | Self::And(l, r)
@@ -105,21 +112,28 @@ impl<U> Expr<U> {
         self.each_child(&mut |part| crdb_value::stack::maybe_grow(|| part.columns(out)));
     }
 
-    /// Adds an offset to all column references.
-    pub fn shift(&mut self, by: isize) {
-        let result = self.rewrite(&mut |e| {
-            if let Self::Column(i) = e {
-                *i = i.saturating_add_signed(by);
-            }
-            Ok(())
-        });
-        debug_assert!(result.is_ok(), "moving columns cannot fail");
+    /// Replaces the outermost subexpressions for which `f` returns another.
+    pub fn replace(&mut self, f: &mut dyn FnMut(&Self) -> Option<Self>) {
+        if let Some(new) = f(self) {
+            *self = new;
+            return;
+        }
+        let mut visit = |part: &mut Self| {
+            crdb_value::stack::maybe_grow(|| part.replace(f));
+            Ok::<(), Infallible>(())
+        };
+        let Ok(()) = (|| each_child!(self, visit))();
+    }
+
+    /// Whether the expression calls a volatile function.
+    pub fn is_volatile(&self) -> bool {
+        self.any(&mut |e| matches!(e, Self::Call(f, _) if f.0.volatile))
     }
 
     /// Whether the value is the same for every input row: no column, nothing volatile.
     pub fn is_row_independent(&self) -> bool {
         !self.any(&mut |e| match e {
-            Self::Column(_) | Self::Unplanned(..) => true,
+            Self::Column(_) | Self::Bound(_) | Self::Unplanned(..) => true,
             Self::Call(f, _) => f.0.volatile,
             _ => false,
         })
@@ -132,6 +146,7 @@ impl<U> Expr<U> {
             | Self::Unplanned(..)
             | Self::Outer { .. }
             | Self::Param(_)
+            | Self::Bound(_)
             | Self::Slot(_)
             | Self::InSlot { .. } => true,
             // A function may show an enum's label, which is not known for a stored expression.
@@ -166,6 +181,37 @@ impl<U> Expr<U> {
             }
             other => out.push(other),
         }
+    }
+
+    /// Lists the operands of the top-level ANDs.
+    pub fn and_operands(&self) -> Vec<&Self> {
+        self.operands(|e| if let Self::And(l, r) = e { Some([l, r]) } else { None })
+    }
+
+    /// Lists the operands of the top-level ORs.
+    pub fn or_operands(&self) -> Vec<&Self> {
+        self.operands(|e| if let Self::Or(l, r) = e { Some([l, r]) } else { None })
+    }
+
+    fn operands(&self, split: fn(&Self) -> Option<[&Self; 2]>) -> Vec<&Self> {
+        let (mut open, mut operands) = (vec![self], Vec::new());
+        while let Some(e) = open.pop() {
+            match split(e) {
+                Some([left, right]) => open.extend([right, left]),
+                None => operands.push(e),
+            }
+        }
+        operands
+    }
+
+    /// Combines conditions with OR. Returns `None` if there are none.
+    pub fn any_of(items: impl IntoIterator<Item = Self>) -> Option<Self> {
+        items.into_iter().reduce(|l, r| Self::Or(Box::new(l), Box::new(r)))
+    }
+
+    /// Returns the comparison of two expressions.
+    pub fn compare(op: super::CmpOp, left: Self, right: Self) -> Self {
+        Self::Compare(op, Box::new(left), Box::new(right))
     }
 
     /// Combines conditions with AND. Returns `None` if there are none.

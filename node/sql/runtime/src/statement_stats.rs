@@ -15,7 +15,7 @@ use crdb_proto::latency::Histogram;
 use crdb_proto::peer;
 use crdb_settings::{STATEMENT_STATS_ENABLED, Settings};
 use crdb_sql_catalog::limits::Limits;
-use crdb_sql_plan::physical::{Fingerprint, Prepared, StatementPlan};
+use crdb_sql_plan::physical::{Explainer, Fingerprint, Prepared, StatementPlan};
 use parking_lot::Mutex;
 
 /// The latencies of all statements of a node.
@@ -147,9 +147,8 @@ impl StatementStats {
             return None;
         }
         let mut text = String::new();
-        let lines = plan.statement.explain(None);
+        let lines = Explainer::new(false, None).text(&plan.statement);
         let lines = lines.iter().skip_while(|line| !line.contains('•'));
-        let lines = lines.filter(|line| !crdb_sql_plan::physical::describes_pushdown(line));
         for line in lines.filter(|line| !line.trim_start().starts_with("statement: ")) {
             if text.len() + line.len() > self.limits.statement_plan_bytes {
                 text.push('…');

@@ -36,6 +36,7 @@ mod jobs;
 mod login;
 mod modes;
 mod open_result;
+mod plan_cache_mode;
 mod plan_run;
 mod prepare;
 mod ranges;
@@ -81,6 +82,7 @@ use crdb_sqlfront::ast;
 use crdb_value::datetime::parse_zone;
 use crdb_value::{DateOrder, FormatSettings, Result, SqlError};
 pub use declare::PortalRows;
+use plan_cache_mode::PlanCacheMode;
 pub use result_rights::ResultRights;
 pub use results::{Execution, RemainingRows};
 pub use txn::TransactionStatus;
@@ -110,6 +112,7 @@ pub struct Session {
     lock_timeout: Duration,
     /// `default_transaction_use_follower_reads`.
     follower_reads: bool,
+    plan_cache_mode: PlanCacheMode,
     /// The default modes for new transactions.
     defaults: Modes,
     /// The open multi-statement transaction, if any.
@@ -182,6 +185,7 @@ impl Session {
             transaction_timeout: 0,
             lock_timeout: Duration::ZERO,
             follower_reads: false,
+            plan_cache_mode: PlanCacheMode::default(),
             defaults: Modes::default(),
             txn: None,
             vars_before_batch: None,
@@ -315,6 +319,7 @@ impl Session {
             self.stats = Some(stats.scope(&client.user, client.user_id, &env.database));
         }
         self.follower_reads = vars.get("default_transaction_use_follower_reads")? == "on";
+        self.plan_cache_mode = PlanCacheMode::of(vars.get("plan_cache_mode")?);
         let is_postgres = vars.get("dialect")? == Dialect::PostgreSql.name();
         self.info.env.dialect =
             if is_postgres { Dialect::PostgreSql } else { Dialect::CockroachDb };
@@ -322,6 +327,7 @@ impl Session {
             dialect: self.info.env.dialect,
             database: self.info.env.database.clone(),
             search_path: Arc::clone(&self.info.env.path),
+            runs_as_written: vars.get("enable_optimizer")? == "off",
             zone: zone.to_owned(),
             extra_float_digits: self.info.env.format.extra_float_digits,
             date_order: self.info.env.format.date_order,

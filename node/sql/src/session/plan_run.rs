@@ -8,7 +8,9 @@ use crdb_sql_exec::{
     Cursor, DeferredChecks, ExecCtx, QueryContext, StatementTxn, WriteOutcome, commit_statement,
     finish_statement, run_delete, run_insert, run_staged, run_update,
 };
-use crdb_sql_plan::physical::{CachedPlan, Profile, QueryPlan, StagedPlan, StatementPlan};
+use crdb_sql_plan::physical::{
+    CachedPlan, Explain, ExplainFormat, Explainer, Profile, QueryPlan, StagedPlan, StatementPlan,
+};
 use crdb_sql_runtime::activity::WriteFlag;
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sql_runtime::memory::{Account, HeldMemory};
@@ -40,11 +42,19 @@ pub(super) enum PlanResult {
     Partial(ExecResult, Box<OpenResult>),
 }
 
-fn explain_result(info: &SessionInfo, lines: &[String]) -> ExecResult {
-    let shown = lines
-        .iter()
-        .filter(|line| info.pushes_down() || !crdb_sql_plan::physical::describes_pushdown(line));
-    let rows = shown.map(|line| vec![Datum::text(line.as_str())]).collect();
+/// Returns the result of EXPLAIN, with the profile and the microseconds of an execution if any.
+fn explain_result(
+    info: &SessionInfo,
+    explain: &Explain,
+    run: Option<(&Profile, u64)>,
+) -> ExecResult {
+    let explainer = Explainer::new(info.pushes_down(), run);
+    let row = |line: &String| vec![Datum::text(line.as_str())];
+    let rows = match (&explain.rewrites, explain.format) {
+        (Some(lines), _) => lines.iter().map(row).collect(),
+        (None, ExplainFormat::Text) => explainer.text(&explain.plan).iter().map(row).collect(),
+        (None, ExplainFormat::Json) => vec![vec![Datum::json(explainer.json(&explain.plan))]],
+    };
     ExecResult { rows, tag: "EXPLAIN".to_owned(), ..ExecResult::default() }
 }
 
@@ -64,7 +74,7 @@ impl PlanRun<'_> {
     ) -> Result<PlanResult> {
         let result = match &plan.statement {
             StatementPlan::Query(query) => return self.query(plan, query, kv_slot).await,
-            StatementPlan::Explain(lines) => explain_result(self.info, lines),
+            StatementPlan::Explain(explain) => explain_result(self.info, explain, None),
             StatementPlan::ExplainAnalyze(plan) => {
                 Box::pin(self.explain_analyze(plan, kv_slot, deferred)).await?
             }
@@ -161,24 +171,22 @@ impl PlanRun<'_> {
     /// Runs a statement, and returns its plan with the rows that each operator produced.
     async fn explain_analyze(
         &self,
-        plan: &StatementPlan,
+        explain: &Explain,
         kv_slot: &mut Option<Txn>,
         deferred: Option<&mut DeferredChecks>,
     ) -> Result<ExecResult> {
         let (mut ctx, started) = (self.ctx(kv_slot)?, self.info.node.clock.wall_nanos());
-        ctx.profile = Some(Profile::default());
-        let committed = match plan {
+        ctx.start_profile();
+        let committed = match &explain.plan {
             StatementPlan::Query(query) => {
                 ctx.discard_query(query).await?;
                 self.release_locks(&mut ctx, query).await.map(|()| false)?
             }
             plan => self.write(&mut ctx, plan, deferred).await?.committed,
         };
-        let elapsed =
-            Duration::from_nanos(self.info.node.clock.wall_nanos().saturating_sub(started));
-        let mut lines = plan.explain(ctx.profile.as_ref());
-        lines.insert(0, format!("execution time: {:.3} ms", elapsed.as_secs_f64() * 1e3));
-        Ok(ExecResult { committed, ..explain_result(self.info, &lines) })
+        let micros = self.info.node.clock.wall_nanos().saturating_sub(started) / 1000;
+        let result = explain_result(self.info, explain, Some((&ctx.finish_profile(), micros)));
+        Ok(ExecResult { committed, ..result })
     }
 
     fn ctx<'a>(&'a self, kv_slot: &'a mut Option<Txn>) -> Result<ExecCtx<'a>> {

@@ -6,7 +6,9 @@ use std::sync::{Arc, OnceLock};
 
 use crdb_sql_plan::analyze;
 use crdb_sql_plan::analyze::Analyzed;
-use crdb_sql_plan::physical::{CachedPlan, Column, PlanTables, Prepared, StatementPlan};
+use crdb_sql_plan::physical::{
+    CachedPlan, Column, ParameterUse, PlanTables, Prepared, StatementPlan,
+};
 use crdb_sql_runtime::activity::StatementText;
 use crdb_sql_runtime::catalog_cache::{PRIVATE_VERSION, Snapshot};
 use crdb_sql_schema::DeadlockCheck;
@@ -16,6 +18,7 @@ use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 use parking_lot::Mutex;
 
 use super::inferred_types::has_inferred;
+use super::plan_cache_mode::PlanCacheMode;
 use super::txn::{OpenTxn, is_retryable};
 use super::{CancelFlag, Session, TransactionStatus, backup_columns, control, inspect, ranges};
 use crate::tables::show::show_columns;
@@ -107,6 +110,7 @@ impl Session {
                 settings: Arc::clone(&self.plan_settings),
                 statement: StatementPlan::Utility,
                 tables: PlanTables::default(),
+                parameters: ParameterUse::Negligible,
             };
             return Ok(Prepared {
                 parsed: Arc::clone(parsed),
@@ -115,6 +119,7 @@ impl Session {
                 plan: Mutex::new(Arc::new(plan)),
                 sent: None,
                 is_replanned: false.into(),
+                custom_plans: 0.into(),
                 fingerprint: OnceLock::new(),
             });
         }
@@ -158,12 +163,13 @@ impl Session {
         given: &[Option<SqlType>],
     ) -> Result<Prepared> {
         let placeholders = usize::from(parsed.placeholders);
-        let Analyzed { plan, columns, params, tables } = analyze::analyze(
+        let Analyzed { plan, columns, params, tables, parameters } = analyze::analyze(
             self.info.analysis(),
             snapshot,
             &parsed.statement,
             placeholders,
             given,
+            None,
         )?;
         let columns = match (&parsed.statement, columns) {
             (Statement::Show(show), _) => Some(show_columns(show)?),
@@ -182,6 +188,7 @@ impl Session {
             settings: Arc::clone(&self.plan_settings),
             statement: plan,
             tables,
+            parameters,
         };
         Ok(Prepared {
             parsed: Arc::clone(parsed),
@@ -190,8 +197,44 @@ impl Session {
             plan: Mutex::new(Arc::new(plan)),
             sent: None,
             is_replanned: false.into(),
+            custom_plans: 0.into(),
             fingerprint: OnceLock::new(),
         })
+    }
+
+    /// Returns a plan for these values of the parameters, if `plan_cache_mode` or the `generic`
+    /// plan asks for one.
+    pub(super) fn custom_plan(
+        &self,
+        snapshot: &Snapshot,
+        prepared: &Prepared,
+        generic: &CachedPlan,
+        values: &[Datum],
+    ) -> Result<Option<CachedPlan>> {
+        let is_decisive = generic.parameters == ParameterUse::Decisive;
+        let is_wanted = match self.plan_cache_mode {
+            PlanCacheMode::Auto => is_decisive,
+            PlanCacheMode::Custom => true,
+            PlanCacheMode::Generic => false,
+        };
+        if !is_wanted || values.is_empty() {
+            return Ok(None);
+        }
+        prepared.custom_plans.fetch_add(1, Ordering::Relaxed);
+        let given: Vec<_> = prepared.param_types.iter().copied().map(Some).collect();
+        let (info, statement) = (self.info.analysis(), &prepared.parsed.statement);
+        let analyzed =
+            analyze::analyze(info, snapshot, statement, given.len(), &given, Some(values))?;
+        // The privileges and locks remain those of the generic plan, which cover every value.
+        let CachedPlan { version, settings, tables, parameters, statement: _ } = generic;
+        let (settings, tables) = (Arc::clone(settings), tables.clone());
+        Ok(Some(CachedPlan {
+            version: *version,
+            settings,
+            statement: analyzed.plan,
+            tables,
+            parameters: *parameters,
+        }))
     }
 
     /// Whether a plan was made for this catalog version and the session's current settings.
@@ -224,6 +267,7 @@ impl Session {
             plan: Mutex::new(found.plan()),
             sent: Some(text.trim().trim_end_matches(';').trim_end().into()),
             is_replanned: false.into(),
+            custom_plans: 0.into(),
             fingerprint: Arc::clone(self.info.node.statement_stats.fingerprint(&found)).into(),
         };
         Some((Arc::new(prepared), template.numbers.into_iter().map(Datum::Int).collect()))

@@ -36,8 +36,8 @@ impl Session {
         self.info.env.txn.read_only = modes.read_only;
         loop {
             cancel.check()?;
-            let (snapshot, plan) = self.plan_of(prepared, cancel, as_of).await?;
-            self.check_read_only(&plan.statement, modes.read_only)?;
+            let (snapshot, plan) = self.plan_of(prepared, params, cancel, as_of).await?;
+            self.check_read_only(&plan.statement, modes.read_only, as_of)?;
             let pin = snapshot.pin_tables(self.registration.id(), Arc::clone(&plan.tables.uses));
             drop(snapshot);
             let mut kv = self.info.node.txns.begin(modes.options(true));
@@ -122,7 +122,7 @@ impl Session {
         buffer: usize,
     ) -> Result<Execution> {
         let as_of = self.txn_as_of();
-        let (snapshot, plan) = self.plan_of(prepared, cancel, as_of).await?;
+        let (snapshot, plan) = self.plan_of(prepared, params, cancel, as_of).await?;
         let reads = matches!(plan.statement, StatementPlan::Query(_) | StatementPlan::Explain(_));
         let moves = self.open_transaction()?.modes.isolation == Isolation::ReadCommitted;
         // Results that are still being read must not see the new snapshot or the new writes.
@@ -141,7 +141,7 @@ impl Session {
         kv.set_lock_timeout(lock_timeout);
         let mark = committed.then(|| kv.savepoint());
         self.registration.count_in_open_txn(open.info());
-        self.check_read_only(&plan.statement, read_only)?;
+        self.check_read_only(&plan.statement, read_only, as_of)?;
         let run = PlanRun {
             info: &self.info,
             write_flag: &self.write_flag,
@@ -234,6 +234,7 @@ impl Session {
     async fn plan_of(
         &mut self,
         prepared: &Prepared,
+        params: &[Datum],
         cancel: &CancelFlag,
         as_of: Option<AsOf>,
     ) -> Result<(Arc<Snapshot>, Arc<CachedPlan>)> {
@@ -241,7 +242,8 @@ impl Session {
         self.check_plan(&snapshot, &plan, as_of)?;
         self.check_inferred(prepared, &snapshot)?;
         self.audit_accesses(&snapshot, &plan.tables);
-        Ok((snapshot, plan))
+        let custom = self.custom_plan(&snapshot, prepared, &plan, params)?;
+        Ok((snapshot, custom.map_or(plan, Arc::new)))
     }
 
     /// Checks the privileges that a plan needs.
@@ -348,7 +350,18 @@ impl Session {
         }
     }
 
-    fn check_read_only(&self, plan: &StatementPlan, read_only: bool) -> Result<()> {
+    fn check_read_only(
+        &self,
+        plan: &StatementPlan,
+        read_only: bool,
+        as_of: Option<AsOf>,
+    ) -> Result<()> {
+        let catalog = self.info.env.catalog.as_ref().filter(|_| as_of.is_none());
+        let is_temporary = |schema| catalog.is_some_and(|it| it.is_temporary(schema));
+        let mut schemas = plan.writes().map(|it| it.target.table.schema).peekable();
+        if !read_only || schemas.peek().is_some() && schemas.all(is_temporary) {
+            return Ok(());
+        }
         let what = match plan.main() {
             StatementPlan::Insert(_) => "INSERT",
             StatementPlan::Update(_) => "UPDATE",
@@ -357,7 +370,7 @@ impl Session {
             _ if plan.writes().next().is_some() => "SELECT",
             _ => return Ok(()),
         };
-        if read_only { Err(read_only_error(what)) } else { Ok(()) }
+        Err(read_only_error(what))
     }
 }
 

@@ -71,6 +71,7 @@ impl Session {
             plan: Mutex::new(prepared.plan()),
             sent: None,
             is_replanned: false.into(),
+            custom_plans: 0.into(),
             fingerprint: prepared.fingerprint.clone(),
         })
     }

@@ -99,8 +99,8 @@ impl Modes {
         TxnOptions {
             isolation: self.isolation,
             priority: self.priority,
-            // Writing statements were rejected earlier, and FOR SHARE locks are not writes.
-            read_only: self.read_only,
+            // The session enforces READ ONLY, which still allows writes to temporary tables.
+            read_only: false,
             as_of: self.as_of,
             implicit,
         }

@@ -1,5 +1,7 @@
 //! `pg_cursors` and `pg_prepared_statements`, which list the objects of the reading session.
 
+use std::sync::atomic::Ordering;
+
 use crdb_sql_plan::named::NamedStatement;
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::{Datum, Result, Row, SqlType as S};
@@ -54,6 +56,9 @@ fn cursors(info: &SessionInfo) -> Result<Vec<Row>> {
 fn statement_row((name, statement): (String, NamedStatement)) -> Row {
     let NamedStatement { prepared, prepare_text, micros, executions } = statement;
     let types = prepared.iter().flat_map(|it| &it.param_types).map(|ty| oid(ty.oid()));
+    // Other sessions may share the statement.
+    let custom =
+        prepared.as_ref().map_or(0, |it| it.custom_plans.load(Ordering::Relaxed)).min(executions);
     let own_text = prepared.as_ref().map_or("", |it| &it.parsed.text);
     vec![
         text(name),
@@ -61,8 +66,7 @@ fn statement_row((name, statement): (String, NamedStatement)) -> Row {
         Datum::TimestampTz(micros),
         Datum::array(S::Regtype, types.collect()),
         Datum::Bool(prepare_text.is_some()),
-        // No plan depends on the values of its parameters.
-        int(executions),
-        int(0),
+        int(executions - custom),
+        int(custom),
     ]
 }

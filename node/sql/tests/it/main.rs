@@ -32,6 +32,7 @@ mod locking_policies;
 mod lookups;
 mod mutable_expressions;
 mod online_changes;
+mod optimizer;
 mod order;
 mod overlapping_keys;
 mod partitions;

@@ -1,9 +1,9 @@
 //! Checks that operators that exploit the order of a scan return the same rows as those that do
 //! not.
 //!
-//! Each query runs twice: as written, and with key columns wrapped in `coalesce(a, a)`, which hides
-//! their order. Of equal values that print differently (0 and -0), either may be returned.
-//! `CRDB_SEED` repeats a run.
+//! Each query runs twice: with the optimizer, and without it, which ignores the order of keys. Of
+//! equal values that print differently (0 and -0), either may be returned. `CRDB_SEED` repeats a
+//! run.
 
 #![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
 #![expect(clippy::print_stdout, reason = "a failed test shows the tables that were drawn")]
@@ -46,30 +46,19 @@ fn plan(session: &mut Session, sql: &str) -> String {
     result.rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// Runs a query both ways. `@` marks the columns whose order is hidden in the second run.
+/// Runs a query both ways.
 fn check(session: &mut Session, query: &str, in_order: bool) {
-    let mut hidden = String::new();
-    let mut parts = query.split('@');
-    hidden.push_str(parts.next().unwrap());
-    for part in parts {
-        let end = part.find(|c: char| !c.is_ascii_alphanumeric() && c != '.').unwrap_or(part.len());
-        let (column, rest) = part.split_at(end);
-        hidden.push_str(&format!("coalesce({column}, {column}){rest}"));
-    }
-    let quick = query.replace('@', "");
-    let (quick_plan, general_plan) = (plan(session, &quick), plan(session, &hidden));
-    assert!(
-        !HASH_OR_SORT_OPERATORS.iter().any(|word| quick_plan.contains(word)),
-        "{quick}\n{quick_plan}"
-    );
-    let general = HASH_OR_SORT_OPERATORS.iter().any(|word| general_plan.contains(word));
-    assert!(general || general_plan.contains("group (scalar)"), "{hidden}\n{general_plan}");
-    let (mut found, mut expected) = (rows(session, &quick), rows(session, &hidden));
+    let plan = plan(session, query);
+    assert!(!HASH_OR_SORT_OPERATORS.iter().any(|word| plan.contains(word)), "{query}\n{plan}");
+    let mut found = rows(session, query);
+    rows(session, "SET enable_optimizer = off");
+    let mut expected = rows(session, query);
+    rows(session, "SET enable_optimizer = on");
     if !in_order {
         found.sort();
         expected.sort();
     }
-    assert_eq!(found, expected, "{quick}\n{quick_plan}");
+    assert_eq!(found, expected, "{query}\n{plan}");
 }
 
 struct Table {
@@ -108,50 +97,50 @@ fn check_all(session: &mut Session, rng: &mut StdRng) {
     let table = tables(session, rng, TYPES);
     let one = pick(rng, table.first);
     for query in [
-        "SELECT DISTINCT @a FROM t",
-        "SELECT DISTINCT @b, @a FROM t",
-        "SELECT DISTINCT @a, v, b FROM t WHERE v > 3",
-        "SELECT @a, count(*), count(v), array_agg(v), count(DISTINCT b) FROM t GROUP BY @a",
-        "SELECT @a, string_agg(v::TEXT, ',' ORDER BY v DESC) FROM t GROUP BY @a HAVING count(*) > 1",
-        "SELECT @b, @a, sum(v) FROM t GROUP BY @b, @a",
-        "SELECT @a, count(*) FROM (SELECT * FROM t WHERE v > 5) s GROUP BY @a",
+        "SELECT DISTINCT a FROM t",
+        "SELECT DISTINCT b, a FROM t",
+        "SELECT DISTINCT a, v, b FROM t WHERE v > 3",
+        "SELECT a, count(*), count(v), array_agg(v), count(DISTINCT b) FROM t GROUP BY a",
+        "SELECT a, string_agg(v::TEXT, ',' ORDER BY v DESC) FROM t GROUP BY a HAVING count(*) > 1",
+        "SELECT b, a, sum(v) FROM t GROUP BY b, a",
+        "SELECT a, count(*) FROM (SELECT * FROM t WHERE v > 5) s GROUP BY a",
     ] {
         check(session, query, true);
     }
-    check(session, &format!("SELECT @b, sum(v) FROM t WHERE a = {one} GROUP BY @b"), true);
-    check(session, &format!("SELECT DISTINCT @b, a FROM t WHERE a = {one}"), true);
+    check(session, &format!("SELECT b, sum(v) FROM t WHERE a = {one} GROUP BY b"), true);
+    check(session, &format!("SELECT DISTINCT b, a FROM t WHERE a = {one}"), true);
     let order = |turn: bool| {
         let word = |descending: bool| if descending != turn { "DESC" } else { "ASC" };
         table.descending.map(word)
     };
     for [a, b] in [order(false), order(true)] {
         for query in [
-            format!("SELECT DISTINCT @a FROM t ORDER BY @a {a}"),
-            format!("SELECT DISTINCT ON (@a) @a, @b, v FROM t ORDER BY @a {a}, @b {b}"),
-            format!("SELECT @a, @b, v FROM t ORDER BY @a {a}, @b {b} LIMIT 7"),
+            format!("SELECT DISTINCT a FROM t ORDER BY a {a}"),
+            format!("SELECT DISTINCT ON (a) a, b, v FROM t ORDER BY a {a}, b {b}"),
+            format!("SELECT a, b, v FROM t ORDER BY a {a}, b {b} LIMIT 7"),
         ] {
             check(session, &query, true);
         }
     }
     let [a, _] = order(false);
-    check(session, &format!("SELECT @a, max(v) FROM t GROUP BY @a ORDER BY @a {a}"), true);
+    check(session, &format!("SELECT a, max(v) FROM t GROUP BY a ORDER BY a {a}"), true);
     check_joins(session);
 }
 
 fn check_joins(session: &mut Session) {
     for kind in ["JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN"] {
         for on in [
-            "@t.a = u.a",
-            "@t.a = u.a AND @t.b = u.b",
-            "u.b = @t.b AND u.a = @t.a",
-            "@t.a = u.a AND t.v < u.v",
+            "t.a = u.a",
+            "t.a = u.a AND t.b = u.b",
+            "u.b = t.b AND u.a = t.a",
+            "t.a = u.a AND t.v < u.v",
         ] {
             let query = format!("SELECT t.a, t.b, t.v, u.a, u.b, u.v FROM t {kind} u ON {on}");
             check(session, &query, false);
         }
     }
-    check(session, "SELECT * FROM t, u WHERE @t.a = u.a AND t.v > 3 AND u.v < 20", false);
-    let thrice = "SELECT t.v, u.v, w.v FROM t JOIN u ON @t.a = u.a JOIN t w ON @t.a = w.a";
+    check(session, "SELECT * FROM t, u WHERE t.a = u.a AND t.v > 3 AND u.v < 20", false);
+    let thrice = "SELECT t.v, u.v, w.v FROM t JOIN u ON t.a = u.a JOIN t w ON t.a = w.a";
     check(session, thrice, false);
 }
 
@@ -178,13 +167,13 @@ fn min_and_max_of_a_key_match_a_full_scan() {
         let table = tables(&mut session, &mut rng, &TYPES[..TYPES.len() - 1]);
         let one = pick(&mut rng, table.first);
         for query in [
-            "SELECT min(@a) FROM t".to_owned(),
-            "SELECT max(@a) FROM t".to_owned(),
-            "SELECT max(@a), min(@a), max(@a) FROM t HAVING min(@a) IS NOT NULL".to_owned(),
-            "SELECT max(@a), min(@a) FROM t WHERE v % 3 = 1".to_owned(),
-            format!("SELECT min(@b), max(@b) FROM t WHERE a = {one}"),
-            format!("SELECT min(@a), max(@a) FROM t WHERE a > {one}"),
-            "SELECT v, (SELECT max(@u.b) FROM u WHERE u.a = t.a) FROM t".to_owned(),
+            "SELECT min(a) FROM t".to_owned(),
+            "SELECT max(a) FROM t".to_owned(),
+            "SELECT max(a), min(a), max(a) FROM t HAVING min(a) IS NOT NULL".to_owned(),
+            "SELECT max(a), min(a) FROM t WHERE v % 3 = 1".to_owned(),
+            format!("SELECT min(b), max(b) FROM t WHERE a = {one}"),
+            format!("SELECT min(a), max(a) FROM t WHERE a > {one}"),
+            "SELECT v, (SELECT max(u.b) FROM u WHERE u.a = t.a) FROM t".to_owned(),
         ] {
             check(&mut session, &query, true);
         }
@@ -203,18 +192,18 @@ fn a_pushed_down_count_matches_a_row_count() {
             ["UPDATE t SET v = v", "DELETE FROM t WHERE v % 3 = 1", "UPSERT INTO t SELECT * FROM u"]
         {
             for query in [
-                "SELECT count(*), count(@a), count(v) FROM t".to_owned(),
-                "SELECT count(*), count(@a) FROM t".to_owned(),
-                format!("SELECT count(@a) FROM t WHERE a >= {one}"),
-                format!("SELECT count(@a) FROM t WHERE a IN ({one}, {one}) AND b = b"),
-                "SELECT v, (SELECT count(@u.b) FROM u WHERE u.a = t.a) FROM t".to_owned(),
+                "SELECT count(*), count(a), count(v) FROM t".to_owned(),
+                "SELECT count(*), count(a) FROM t".to_owned(),
+                format!("SELECT count(a) FROM t WHERE a >= {one}"),
+                format!("SELECT count(a) FROM t WHERE a IN ({one}, {one}) AND b = b"),
+                "SELECT v, (SELECT count(u.b) FROM u WHERE u.a = t.a) FROM t".to_owned(),
             ] {
                 check(&mut session, &query, true);
             }
             block_on(run(&mut session, "BEGIN")).unwrap();
             block_on(run(&mut session, change)).unwrap();
-            check(&mut session, "SELECT count(@a) FROM t", true);
-            check(&mut session, &format!("SELECT count(@b) FROM t WHERE a = {one}"), true);
+            check(&mut session, "SELECT count(a) FROM t", true);
+            check(&mut session, &format!("SELECT count(b) FROM t WHERE a = {one}"), true);
             block_on(run(&mut session, "COMMIT")).unwrap();
         }
     }

@@ -27,6 +27,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "conflicts",
     "dialect",
     "dump",
+    "evaluation_counts",
     "extensions",
     "foreign_keys",
     "generated_columns",
@@ -38,6 +39,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "privileges",
     "pushdown",
     "reflection",
+    "planner_rewrites",
     "rewrites",
     "role_settings",
     "roles",
@@ -94,9 +96,11 @@ fn run_on(cluster: &Arc<Cluster>, name: &str) {
         let result = block_on(run(&mut session, statement.trim_end_matches(';')));
         out.push_str(&format!("{statement}\n----\n{}\n", show(&session, &result)));
     }
-    // Only these lines of EXPLAIN ANALYZE depend on the threshold.
-    let out: String =
-        out.split_inclusive('\n').filter(|it| !it.contains("  spilled to disk:")).collect();
+    // Only these lines of EXPLAIN ANALYZE depend on the limits.
+    let varies = |line: &str| {
+        ["  spilled to disk:", " rows read:", " round trips:"].iter().any(|it| line.contains(it))
+    };
+    let out: String = out.split_inclusive('\n').filter(|it| !varies(it)).collect();
     expect_test::expect_file![dir.join(format!("{name}.out"))].assert_eq(&out);
 }
 
@@ -123,6 +127,6 @@ scripts! {
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones
     collations cursors grouping_sets named_objects_and_ddl named_statements row_assignments
-    writes_in_with pushdown
+    writes_in_with pushdown evaluation_counts planner_rewrites valid_forms
     column_privileges privilege_escapes role_settings row_security
 }

@@ -174,8 +174,8 @@ fn operators_stay_within_the_memory_limit_whatever_the_skew() {
         ("SELECT string_agg(s, '') AS s FROM t GROUP BY g % 50", 50),
         ("SELECT max(CASE WHEN g > 1000 THEN s END) AS s FROM t GROUP BY g % 1000", 1000),
         ("SELECT count(DISTINCT s) AS s FROM t GROUP BY k HAVING count(DISTINCT s) = 1800", 1),
-        ("SELECT s FROM generate_series(0, 20) AS l LEFT JOIN t ON l = k", 1802),
-        ("SELECT s FROM generate_series(1, 2) AS l LEFT JOIN t ON l < g", 3997),
+        ("SELECT s FROM generate_series(0, 9999) AS l LEFT JOIN t ON l = k AND l <= 20", 1802),
+        ("SELECT s FROM generate_series(1, 2) AS l FULL JOIN t ON l < g", 3998),
         (
             "SELECT s FROM (SELECT 0 AS k ORDER BY k) l FULL JOIN (SELECT * FROM t ORDER BY k) r \
              USING (k)",
@@ -253,7 +253,7 @@ fn a_cancelled_statement_frees_its_temporary_storage() {
 #[test]
 fn explain_analyze_shows_the_bytes_that_each_operator_spilled() {
     let cluster = cluster(one_mebibyte(), 1 << 30);
-    let sql = format!("EXPLAIN ANALYZE SELECT count(*) FROM ({LARGE_SORT}) AS q");
+    let sql = format!("EXPLAIN ANALYZE SELECT count(q.*) FROM ({LARGE_SORT}) AS q");
     let plan = block_on(rows(&mut cluster.session(0), &sql));
     let lines: Vec<&str> =
         plan.iter().map(|line| line.trim_start_matches([' ', '└', '─'])).collect();

@@ -101,7 +101,7 @@ fn side_effects_are_those_of_the_returned_rows_and_taken_branches() {
         ("SELECT k FROM m WHERE (SELECT true WHERE k = 2) AND nextval('q') = 1", "2", "0 2"),
         ("SELECT coalesce(NULL, (SELECT nextval('q'))) + (SELECT currval('q'))", "2", "0 2"),
         ("SELECT ((SELECT nextval('q')) BETWEEN 1 AND 1)::int", "1", "0 2"),
-        ("SELECT CASE WHEN random() < 2 THEN 0 ELSE (SELECT nextval('q') FROM m) END", "0", "0 4"),
+        ("SELECT CASE WHEN random() < 2 THEN 0 ELSE (SELECT nextval('q') FROM m) END", "0", "0 1"),
         ("SELECT k FROM m WHERE nextval('q') > 0 ORDER BY k DESC LIMIT 1", "3", "0 2"),
         ("VALUES (coalesce((SELECT 7), (SELECT nextval('q'))))", "7", "0 1"),
         (

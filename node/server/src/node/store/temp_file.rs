@@ -6,7 +6,7 @@
 //! Invariants:
 //! 1. The file is unlinked before it holds data, so it vanishes with the process. It is closed when
 //!    its last block is dropped, and until then, freed slots are returned to the file system.
-//! 2. Every call to the file system runs on a blocking thread.
+//! 2. Every call to the file system runs on a blocking thread, except in `read_blocking`.
 //! 3. A write is refused unless it leaves the store's reserve free, and a margin above that.
 
 use std::collections::BTreeSet;
@@ -211,12 +211,19 @@ struct FileBlock(Arc<Slot>);
 impl TempBlock for FileBlock {
     fn read(&self) -> BoxFuture<'_, io::Result<Vec<u8>>> {
         let slot = Arc::clone(&self.0);
-        let read = move || {
-            let mut bytes = vec![0; slot.length];
-            slot.file.file.read_exact_at(&mut bytes, slot.index * slot.file.slot_bytes)?;
-            Ok(bytes)
-        };
-        Box::pin(async move { self.0.file.tracker.spawn_blocking(read).await? })
+        Box::pin(async move { self.0.file.tracker.spawn_blocking(move || slot.read()).await? })
+    }
+
+    fn read_blocking(&self) -> io::Result<Vec<u8>> {
+        self.0.read()
+    }
+}
+
+impl Slot {
+    fn read(&self) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; self.length];
+        self.file.file.read_exact_at(&mut bytes, self.index * self.file.slot_bytes)?;
+        Ok(bytes)
     }
 }
 

@@ -13,22 +13,18 @@ use super::ScanOp;
 use crate::ExecCtx;
 use crate::batch::retain_matching;
 
-/// The number of entries in the first page. Pages then grow, because a LIMIT above may need few.
-const FIRST_PAGE_ROWS: u64 = 256;
-
 /// The state of an index join.
 pub(super) struct IndexJoin {
     /// For each column, whether it belongs to the primary key.
     key_columns: Vec<bool>,
     /// The primary keys of the entries that were read, in the order of the index.
     keys: VecDeque<Key>,
-    page_rows: u64,
 }
 
 impl IndexJoin {
     pub(super) fn new(scan: &Scan) -> Self {
         let key_columns = (0..scan.needed.len()).map(|at| scan.table.is_key_column(at)).collect();
-        Self { key_columns, keys: VecDeque::new(), page_rows: FIRST_PAGE_ROWS }
+        Self { key_columns, keys: VecDeque::new() }
     }
 
     /// Whether rows are still to be looked up.
@@ -50,7 +46,16 @@ impl ScanOp<'_> {
         left: Option<u64>,
     ) -> Result<Vec<Row>> {
         if !self.join_state()?.has_keys() {
-            self.read_entries(ctx, spans, left).await?;
+            let parent = ctx.enter_operator();
+            let read = self.read_entries(ctx, spans, left).await;
+            if let Some(parent) = parent {
+                ctx.leave_operator(
+                    self.scan.entries_address(),
+                    parent,
+                    self.join_state()?.keys.len(),
+                );
+            }
+            read?;
         }
         let wanted = left.and_then(|left| usize::try_from(left).ok()).unwrap_or(usize::MAX);
         let filters_first = self.locks_after_filter();
@@ -100,9 +105,7 @@ impl ScanOp<'_> {
             entries
         } else {
             let exact = left.filter(|_| self.scan.lock.is_none());
-            let state = self.join_state()?;
-            let rows = exact.unwrap_or(state.page_rows).min(ctx.limits.scan_rows);
-            state.page_rows = state.page_rows.saturating_mul(4);
+            let rows = exact.unwrap_or_else(|| self.page_rows(ctx)).min(ctx.limits.scan_rows);
             self.read_page(ctx, spans, rows).await?
         };
         if !entries.is_empty() {

@@ -10,6 +10,9 @@
 //! the next page or set of keys, so that a remote node can work on it in the meantime.
 
 mod index_join;
+mod locking;
+mod merged;
+mod page;
 mod parallel;
 mod pushdown;
 mod pushed;
@@ -19,18 +22,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use crdb_keys::Span;
-use crdb_proto::kv::{KeyValue, ScanRequest, request};
+use crdb_proto::kv::KeyValue;
 use crdb_sql_catalog::encoding::{RowDecoder, encode_row_key};
 use crdb_sql_expr::row_memory;
-use crdb_sql_plan::physical::{Access, LockWait, Point, RowLock, Scan};
+use crdb_sql_plan::physical::{Access, Point, RowLock, Scan, ScanOrder, ScanSpans};
 use crdb_sql_runtime::kv::Batch;
 use crdb_value::{Result, Row, SqlState};
 
 use self::index_join::IndexJoin;
+use self::merged::MergedReader;
 use self::pushed::{Consumer, PushedScan};
 use super::ExecCtx;
 use super::batch::{retain_matching, row_count};
-use super::context::LookupSizer;
+use super::context::{LookupSizer, ScanKey};
 use super::txn::{LookupResult, strength};
 
 /// The operator for table scans and key lookups.
@@ -60,6 +64,20 @@ pub(super) struct ScanOp<'p> {
     consumer: Consumer<'p>,
     /// The program that finds the rows for a locking scan to lock, or empty.
     lock_filter: Bytes,
+    /// The reader that takes the place of the spans, if their keys are merged.
+    merged: Option<MergedReader>,
+    /// Whether only the first key of each span is read.
+    reads_first_keys: bool,
+    /// The number of keys in the pages so far.
+    keys_read: u64,
+    recording: Option<Box<Recording>>,
+}
+
+/// The rows so far of a scan that is going to be repeated, for the scan cache.
+struct Recording {
+    key: ScanKey,
+    rows: Vec<Row>,
+    bytes: usize,
 }
 
 enum State {
@@ -84,7 +102,7 @@ impl<'p> ScanOp<'p> {
             decoder,
             index_join,
             remote: Vec::new(),
-            span_batch: 2,
+            span_batch: if scan.is_lookup() { usize::MAX } else { 2 },
             wait_policy: scan.lock,
             narrowed: None,
             state: State::Start,
@@ -94,6 +112,10 @@ impl<'p> ScanOp<'p> {
             spare: Vec::new(),
             consumer: Consumer::Rows(None),
             lock_filter: Bytes::new(),
+            merged: None,
+            reads_first_keys: false,
+            keys_read: 0,
+            recording: None,
         }
     }
 
@@ -102,6 +124,7 @@ impl<'p> ScanOp<'p> {
         let is_full = matches!(self.state, State::Start)
             && self.narrowed.is_none()
             && self.scan.is_full()
+            && matches!(self.scan.order, ScanOrder { moves_nulls: false, is_merged: false, .. })
             && self.scan.limit.is_none();
         is_full.then_some(self.scan)
     }
@@ -120,8 +143,8 @@ impl<'p> ScanOp<'p> {
     }
 
     /// Returns the address of the scan's plan node, which identifies it in the scan cache.
-    pub(super) fn identity(&self) -> usize {
-        std::ptr::from_ref(self.scan).addr()
+    pub(super) fn address(&self) -> usize {
+        self.scan.address()
     }
 
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
@@ -132,11 +155,12 @@ impl<'p> ScanOp<'p> {
         if self.page.len() == 0
             && self.scan.lock.is_none()
             && self.index_join.is_none()
+            && self.recording.is_none()
             && let State::Spans(spans, None) = &mut self.state
             && spans.last().is_some_and(|span| !span.is_point())
         {
             let mut spans = std::mem::take(spans);
-            self.page = self.read_page(ctx, &mut spans, ctx.limits.scan_rows).await?.into_iter();
+            self.page = self.read_page(ctx, &mut spans, self.page_rows(ctx)).await?.into_iter();
             self.state = State::Spans(spans, None);
             return self.decode_page(ctx).await.map(Some);
         }
@@ -148,6 +172,13 @@ impl<'p> ScanOp<'p> {
                 let mut spans = std::mem::take(spans);
                 let mut left = *left;
                 let rows = self.read(ctx, &mut spans, &mut left).await?;
+                if self.recording.is_some() {
+                    self.record(
+                        ctx,
+                        rows.as_deref().unwrap_or_default(),
+                        self.is_finished(&spans, left),
+                    );
+                }
                 self.state = if rows.is_none() { State::Done } else { State::Spans(spans, left) };
                 match rows {
                     None => return Ok(None),
@@ -170,62 +201,6 @@ impl<'p> ScanOp<'p> {
             retain_matching(ctx, &mut rows, filter).await?;
         }
         Ok(Some(rows))
-    }
-
-    /// Reads up to `rows` keys from the next spans, which are not points, and locks nothing. Short
-    /// spans are read together. After a long one, the next page is prefetched.
-    async fn read_page(
-        &mut self,
-        ctx: &mut ExecCtx<'_>,
-        spans: &mut Vec<Span>,
-        rows: u64,
-    ) -> Result<Vec<KeyValue>> {
-        let ranges = spans.iter().rev().take_while(|span| !span.is_point());
-        let count = match ranges.take(self.span_batch).count() {
-            count @ 2.. => {
-                count.min(self.lookups.next(ctx.limits)).min(usize::try_from(rows).unwrap_or(count))
-            }
-            count => count,
-        };
-        let (bytes, reverse) = (ctx.limits.scan_bytes, self.scan.reverse);
-        let page_of = |spans: &[Span]| {
-            let (mut batch, parts) = (Batch::new(), spans.len() as u64);
-            spans.iter().rev().for_each(|span| {
-                batch.scan(span, rows.div_ceil(parts), bytes.div_ceil(parts), reverse)
-            });
-            batch
-        };
-        let mut asked = spans.split_off(spans.len() - count);
-        // NOWAIT and SKIP LOCKED do not wait for intents either.
-        let no_wait = self.wait_policy.filter(|lock| lock.wait != LockWait::Block);
-        let mut reply = ctx.txn.read_locking(page_of(&asked), no_wait, &self.scan.table).await?;
-        let mut pairs = Vec::new();
-        for at in 0..count {
-            let page = reply.page(at)?;
-            asked.pop();
-            if page.is_complete() {
-                pairs.append(&mut page.all_rows()?);
-                continue;
-            }
-            // The later responses would be out of order, so their spans are read again.
-            spans.append(&mut asked);
-            pairs.append(&mut page.into_rows(spans));
-            self.span_batch = 1;
-            if self.index_join.is_none()
-                && no_wait.is_none()
-                && let Some(next) = spans.last().filter(|span| !span.is_point())
-            {
-                ctx.txn.read_ahead(page_of(std::slice::from_ref(next)), None)?;
-            }
-            return Ok(pairs);
-        }
-        if count > 1 {
-            pairs.iter().for_each(|pair| self.lookups.record_row_size(pair.value.len()));
-        }
-        if (pairs.len() as u64) < rows / 4 {
-            self.span_batch = (count * 4).min(ctx.limits.lookup_keys);
-        }
-        Ok(pairs)
     }
 
     /// Decodes the next rows of the page and returns those that pass the filter.
@@ -283,12 +258,21 @@ impl<'p> ScanOp<'p> {
     }
 
     async fn start(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let mut spans = match self.narrowed.take() {
-            Some(spans) => spans,
-            None => match &self.scan.access {
-                Access::Union(branches) => Box::pin(union_keys(ctx, self.scan, branches)).await?,
-                _ => self.scan.spans(&ctx.eval())?,
-            },
+        let mut spans = match (self.narrowed.take(), &self.scan.access) {
+            (Some(spans), _) => spans,
+            (None, Access::Union(branches)) => {
+                Box::pin(union_keys(ctx, self.scan, branches)).await?
+            }
+            (None, _) => {
+                let ScanSpans { groups, is_exact } = self.scan.spans(&ctx.eval())?;
+                if self.scan.order.is_merged {
+                    self.merged = Some(MergedReader::new(groups, self.scan.order.reverse));
+                    Vec::new()
+                } else {
+                    self.reads_first_keys = self.scan.needs_one_row_per_span && is_exact;
+                    groups.into_iter().flatten().map(|lane| lane.span).collect()
+                }
+            }
         };
         // A single span is the common case, and too small to account for.
         if spans.len() > 1 {
@@ -297,37 +281,44 @@ impl<'p> ScanOp<'p> {
         }
         let limit = row_count(ctx, self.scan.limit.as_ref(), SqlState::INVALID_LIMIT, "LIMIT")?;
         spans.reverse();
-        if ctx.outer.is_empty() {
-            let Some(mut spans) = self.start_pushed(ctx, spans) else { return Ok(()) };
-            self.defer_remote_keys(&mut spans);
-            self.state = State::Spans(spans, limit);
-            return Ok(());
-        }
-        // A correlated subquery often repeats the same scan, so cache its rows.
-        let key = (self.identity(), spans.clone(), limit);
-        if let Some(rows) = ctx.scans.get(&key) {
-            self.state = State::Cached(Arc::clone(rows), 0);
-            return Ok(());
+        // A scan that locks or counts its rows applies the filter, which may read the outer row.
+        let is_unfiltered =
+            self.scan.filter.is_none() || self.scan.lock.is_none() && limit.is_none();
+        if self.scan.is_repeated && is_unfiltered && self.merged.is_none() {
+            let key = (self.address(), spans.clone(), limit);
+            if let Some(rows) = ctx.scans.get(&key) {
+                self.state = State::Cached(Arc::clone(rows), 0);
+                return Ok(());
+            }
+            let bytes = spans.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum();
+            self.recording = Some(Box::new(Recording { key, rows: Vec::new(), bytes }));
+        } else if !self.reads_first_keys {
+            let Some(unpushed) = self.start_pushed(ctx, spans) else { return Ok(()) };
+            spans = unpushed;
         }
         self.defer_remote_keys(&mut spans);
-        let mut all = Vec::new();
-        let mut left = limit;
-        let mut bytes = key.1.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum::<usize>();
-        while let Some(rows) = self.read(ctx, &mut spans, &mut left).await? {
-            for row in &rows {
-                ctx.yield_budget.spend().await?;
-                ctx.hold_row(row)?;
-                bytes += row_memory(row);
-            }
-            all.extend(rows);
-        }
-        let rows = Arc::new(all);
-        // Such a scan has applied its filter, which may depend on the outer row.
-        if !self.locks_after_filter() {
-            ctx.cache_scan(key, bytes, &rows);
-        }
-        self.state = State::Cached(rows, 0);
+        self.state = State::Spans(spans, limit);
         Ok(())
+    }
+
+    /// Adds rows to the recording, unless it outgrows the cache, and caches it after the last.
+    fn record(&mut self, ctx: &mut ExecCtx<'_>, rows: &[Row], is_finished: bool) {
+        let Some(mut recording) = self.recording.take() else { return };
+        recording.bytes += rows.iter().map(|row| row_memory(row)).sum::<usize>();
+        if recording.bytes > ctx.scan_cache_limit() {
+            return;
+        }
+        recording.rows.extend_from_slice(rows);
+        match is_finished {
+            true => ctx.cache_scan(recording.key, recording.bytes, recording.rows),
+            false => self.recording = Some(recording),
+        }
+    }
+
+    fn is_finished(&self, spans: &[Span], left: Option<u64>) -> bool {
+        let has_keys = self.index_join.as_ref().is_some_and(IndexJoin::has_keys)
+            || self.merged.as_ref().is_some_and(|it| !it.is_done());
+        spans.is_empty() && self.remote.is_empty() && !has_keys || left == Some(0)
     }
 
     /// Moves the keys in remote partitions out of `spans`, if the scan tries the local ones first.
@@ -353,8 +344,7 @@ impl<'p> ScanOp<'p> {
         if spans.is_empty() {
             *spans = std::mem::take(&mut self.remote);
         }
-        let has_keys = self.index_join.as_ref().is_some_and(IndexJoin::has_keys);
-        if spans.is_empty() && !has_keys || *left == Some(0) {
+        if self.is_finished(spans, *left) {
             return Ok(None);
         }
         let rows = if self.index_join.is_some() {
@@ -362,15 +352,20 @@ impl<'p> ScanOp<'p> {
         } else if spans.last().is_some_and(Span::is_point)
             && !self.scan.may_find_hidden_lock_target()
         {
-            let mut rows = self.read_points(ctx, spans, left.is_none()).await?;
+            let mut rows = self.read_points(ctx, spans, *left).await?;
             if let Some(filter) = self.scan.filter.as_ref().filter(|_| left.is_some()) {
                 retain_matching(ctx, &mut rows, filter).await?;
             }
             rows
         } else if self.locks_after_filter() {
             self.read_then_lock(ctx, spans, *left).await?
+        } else if self.scan.lock.is_some() {
+            self.read_and_lock(ctx, spans, *left).await?
         } else {
-            self.read_span(ctx, spans, *left).await?
+            let pairs = self
+                .read_page(ctx, spans, left.unwrap_or(u64::MAX).min(self.page_rows(ctx)))
+                .await?;
+            self.decode_all(ctx, pairs).await?
         };
         if let Some(left) = left {
             *left = left.saturating_sub(u64::try_from(rows.len()).unwrap_or(u64::MAX));
@@ -378,15 +373,19 @@ impl<'p> ScanOp<'p> {
         Ok(Some(rows))
     }
 
-    /// Looks up the next point keys of `spans`. With `prefetch`, also prefetches the keys after
+    /// Looks up the next point keys of `spans`. Without a LIMIT, also prefetches the keys after
     /// them.
     async fn read_points(
         &mut self,
         ctx: &mut ExecCtx<'_>,
         spans: &mut Vec<Span>,
-        prefetch: bool,
+        left: Option<u64>,
     ) -> Result<Vec<Row>> {
-        let keys = self.next_keys(ctx, spans);
+        let prefetch = left.is_none() && ctx.rows_wanted == usize::MAX;
+        let mut keys = self.next_keys(ctx, spans);
+        if let Some(left) = left.filter(|_| self.scan.lock.is_some()) {
+            keys.truncate(usize::try_from(left).unwrap_or(usize::MAX));
+        }
         let (behind, _) = spans.split_at(spans.len() - keys.len());
         // Until a row has been found, the size of the next response cannot be estimated.
         if prefetch && self.lookups.largest > 0 && behind.last().is_some_and(Span::is_point) {
@@ -446,99 +445,14 @@ impl<'p> ScanOp<'p> {
     /// Like [`Self::get_pairs`] with the scan's lock, and decodes the rows.
     async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Option<Vec<Row>>> {
         let Some(pairs) = self.get_pairs(ctx, keys, self.scan.lock).await? else { return Ok(None) };
+        self.decode_all(ctx, pairs).await.map(Some)
+    }
+
+    async fn decode_all(&self, ctx: &mut ExecCtx<'_>, pairs: Vec<KeyValue>) -> Result<Vec<Row>> {
         let mut rows = Vec::with_capacity(pairs.len());
         for pair in pairs {
             ctx.yield_budget.spend().await?;
             rows.push(self.decoder.decode(&pair.key, &pair.value)?);
-        }
-        Ok(Some(rows))
-    }
-
-    /// Returns the row limit for one scan request.
-    fn page_rows(&self, ctx: &ExecCtx<'_>) -> u64 {
-        let most = ctx.limits.scan_rows;
-        if self.scan.lock.is_some() { ctx.limits.lock_rows.min(most) } else { most }
-    }
-
-    async fn read_span(
-        &self,
-        ctx: &mut ExecCtx<'_>,
-        spans: &mut Vec<Span>,
-        left: Option<u64>,
-    ) -> Result<Vec<Row>> {
-        let Some(span) = spans.pop() else { return Ok(Vec::new()) };
-        let most = self.page_rows(ctx);
-        let wanted = left.map_or(most, |left| left.min(most));
-        let mut batch = Batch::new();
-        let lock = strength(self.scan.lock);
-        batch.scan_locked(&span, wanted, ctx.limits.scan_bytes, self.scan.reverse, lock);
-        let mut reply = ctx.txn.read_locking(batch, self.scan.lock, &self.scan.table).await?;
-        let pairs = reply.page(0)?.into_rows(spans);
-        let mut rows = Vec::with_capacity(pairs.len());
-        for pair in &pairs {
-            ctx.yield_budget.spend().await?;
-            rows.push(self.decoder.decode(&pair.key, &pair.value)?);
-        }
-        Ok(rows)
-    }
-
-    /// Reads the next page of `spans`, then locks the rows that pass the filter, up to `left` of
-    /// them.
-    async fn read_then_lock(
-        &mut self,
-        ctx: &mut ExecCtx<'_>,
-        spans: &mut Vec<Span>,
-        left: Option<u64>,
-    ) -> Result<Vec<Row>> {
-        let Some(mut span) = spans.pop() else { return Ok(Vec::new()) };
-        if span.is_point() {
-            span.end = crdb_keys::encoding::next_key(&span.start).into();
-        }
-        let mut batch = Batch::new();
-        batch.push(request::Kind::Scan(ScanRequest {
-            start: span.start,
-            end: span.end,
-            max_rows: self.page_rows(ctx),
-            max_bytes: ctx.limits.scan_bytes,
-            reverse: self.scan.reverse,
-            program: self.lock_filter.clone(),
-            ..ScanRequest::default()
-        }));
-        // NOWAIT and SKIP LOCKED do not wait for intents either.
-        let no_wait = self.scan.lock.filter(|lock| lock.wait != LockWait::Block);
-        let mut reply = ctx.txn.read_locking(batch, no_wait, &self.scan.table).await?;
-        let pairs = reply.page(0)?.into_rows(spans);
-        let wanted = left.and_then(|left| usize::try_from(left).ok()).unwrap_or(usize::MAX);
-        let mut passing = Vec::new();
-        for pair in pairs {
-            ctx.yield_budget.spend().await?;
-            self.lookups.record_row_size(pair.value.len());
-            let row = self.decoder.decode(&pair.key, &pair.value)?;
-            if self.passes_filter(ctx, &row)? {
-                passing.push(pair.key);
-            }
-        }
-        self.lock_rows(ctx, &passing, wanted).await
-    }
-
-    /// Locks the rows with the keys `passing`, until `wanted` of them have passed the filter again.
-    async fn lock_rows(
-        &mut self,
-        ctx: &mut ExecCtx<'_>,
-        mut passing: &[Bytes],
-        wanted: usize,
-    ) -> Result<Vec<Row>> {
-        let mut rows = Vec::new();
-        while rows.len() < wanted && !passing.is_empty() {
-            let most = self.lookups.next(ctx.limits).min(wanted - rows.len());
-            let (chunk, behind) = passing.split_at(most.min(passing.len()));
-            let Some(found) = self.look_up(ctx, chunk).await? else { continue };
-            passing = behind;
-            for row in found {
-                if self.passes_filter(ctx, &row)? {
-                    rows.push(row);
-                }
-            }
         }
         Ok(rows)
     }
@@ -583,7 +497,7 @@ async fn union_keys(ctx: &mut ExecCtx<'_>, scan: &Scan, branches: &[Scan]) -> Re
     }
     ctx.memory = before;
     let spans = keys.into_iter().map(Span::point);
-    Ok(if scan.reverse { spans.rev().collect() } else { spans.collect() })
+    Ok(if scan.order.reverse { spans.rev().collect() } else { spans.collect() })
 }
 
 /// Reads one row by its full key without building operators, the fast path of most statements.

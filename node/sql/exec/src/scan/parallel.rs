@@ -35,8 +35,10 @@ pub(super) struct ParallelReader {
     spans: Vec<Span>,
     lanes: VecDeque<Lane>,
     /// The maximum number of lanes in the next round.
-    width: usize,
+    pub(super) width: usize,
     sizer: LookupSizer,
+    /// The number of rows in the pages so far.
+    returned: u64,
 }
 
 /// The way in which the consumer uses the rows.
@@ -70,7 +72,7 @@ impl ParallelReader {
     /// Creates a reader of `spans`, which has the next one last.
     pub(super) fn new(spans: Vec<Span>, template: ScanRequest, demand: Demand) -> Self {
         let (lanes, sizer) = (VecDeque::new(), LookupSizer::default());
-        Self { template, demand, spans, lanes, width: 2, sizer }
+        Self { template, demand, spans, lanes, width: 2, sizer, returned: 0 }
     }
 
     /// Returns the next page, or `None` at the end.
@@ -167,6 +169,9 @@ impl ParallelReader {
         let parts = chosen.len().div_ceil(limits.scan_ranges).max(1) as u64;
         let max_rows = match self.demand {
             Demand::Limited(Some(rows)) => rows.min(limits.scan_rows.div_ceil(parts)),
+            Demand::Limited(None) => {
+                growing_limit(ctx.rows_wanted, self.returned).min(limits.scan_rows.div_ceil(parts))
+            }
             _ => limits.scan_rows.div_ceil(parts),
         };
         for (nth, at) in chosen.into_iter().enumerate() {
@@ -217,14 +222,20 @@ impl ParallelReader {
             if let Demand::Limited(rows) = &mut self.demand {
                 *rows = rows.and_then(|rows| rows.checked_sub(page.count)).filter(|it| *it > 0);
             }
+            self.returned += page.count;
             lane.pages.push_back(page);
         }
         Ok(())
     }
 }
 
+/// Returns the row limit of a request for `wanted` rows, after `read` rows were not enough.
+pub(super) fn growing_limit(wanted: usize, read: u64) -> u64 {
+    u64::try_from(wanted).unwrap_or(u64::MAX).max(read.saturating_mul(2))
+}
+
 /// Returns a span with the same keys and an end key.
-fn non_point(span: Span) -> Span {
+pub(super) fn non_point(span: Span) -> Span {
     match span.is_point() {
         true => Span::new(span.start.clone(), Bytes::from(encoding::next_key(&span.start))),
         false => span,

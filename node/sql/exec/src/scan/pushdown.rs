@@ -55,9 +55,12 @@ impl<'p> ScanOp<'p> {
         if is_branch || ctx.txn.locks_reads || !ctx.info.pushes_down() {
             return Some(spans);
         }
-        let mut template = ScanRequest { reverse: self.scan.reverse, ..ScanRequest::default() };
+        let mut template =
+            ScanRequest { reverse: self.scan.order.reverse, ..ScanRequest::default() };
         let aggregation = match self.consumer {
             Consumer::Rows(_) => None,
+            // A replica would aggregate a whole page before the LIMIT gets its first group.
+            Consumer::Aggregate { .. } if ctx.rows_wanted != usize::MAX => None,
             Consumer::Aggregate { aggregation, .. } => Some(aggregation),
             Consumer::Count => {
                 template.count_only = true;
@@ -77,19 +80,21 @@ impl<'p> ScanOp<'p> {
             return Some(spans);
         }
         template.program = program;
-        let demand = self.demand(&pushdown);
+        let demand = self.demand(ctx, &pushdown);
         let rows_program = pushdown.aggregation.take().and_then(|_| encode(ctx, &pushdown));
-        let reader = ParallelReader::new(spans, template, demand);
+        let mut reader = ParallelReader::new(spans, template, demand);
+        reader.width = self.span_batch;
         let pushed = PushedScan::new(reader, pushdown.has_whole_filter, rows_program);
         self.state = State::Pushed(Box::new(pushed));
         None
     }
 
-    fn demand(&self, pushdown: &ScanPushdown<'_>) -> Demand {
+    fn demand(&self, ctx: &ExecCtx<'_>, pushdown: &ScanPushdown<'_>) -> Demand {
         match self.consumer {
             Consumer::Rows(Some(rows)) => {
                 Demand::Limited(Some(rows).filter(|rows| *rows > 0 && pushdown.has_whole_filter))
             }
+            _ if ctx.rows_wanted != usize::MAX => Demand::Limited(None),
             Consumer::Aggregate { aggregation, is_streaming }
                 if aggregation.is_commutative()
                     && (!is_streaming || aggregation.groups.is_empty()) =>
@@ -121,7 +126,7 @@ impl<'p> ScanOp<'p> {
         if pushed.page.rows.len() == 0 {
             let response = pushed.reader.next(ctx).await?;
             let is_end = response.is_none();
-            pushed.begin_page(ctx, self.identity(), response.unwrap_or_default())?;
+            pushed.begin_page(ctx, self.address(), response.unwrap_or_default())?;
             if is_end {
                 return Ok(None);
             }
@@ -134,7 +139,7 @@ impl<'p> ScanOp<'p> {
             ctx.yield_budget.spend().await?;
             let Some((index, pair)) = pushed.page.rows.next() else {
                 let Some(response) = pushed.reader.next_queued() else { break };
-                pushed.begin_page(ctx, self.identity(), response)?;
+                pushed.begin_page(ctx, self.address(), response)?;
                 continue;
             };
             match self.decode_returned(ctx, &mut pushed.page, index, &pair) {

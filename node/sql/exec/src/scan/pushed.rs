@@ -75,7 +75,7 @@ impl PushedScan {
         if let Some(result) = &response.program {
             let output = ProgramOutput::parse(&result.output)?;
             if let Some(profile) = &mut ctx.profile {
-                profile.add(address, usize::try_from(output.aggregated_rows).unwrap_or(0));
+                profile.add_rows(address, usize::try_from(output.aggregated_rows).unwrap_or(0));
             }
             states.extend(output.groups.into_iter().map(|group| (group.row, group.states)));
             is_filtered = self.has_whole_filter && !output.has_undecided_rows;

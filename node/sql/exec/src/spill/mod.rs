@@ -17,9 +17,11 @@
 mod keys;
 mod merge;
 mod partition;
+mod set;
 mod sorter;
 
 pub(super) use keys::{KeyColumns, compare_key};
 pub(super) use merge::OrderedEntries;
 pub(super) use partition::{Partition, Partitioner};
+pub(crate) use set::collect_set;
 pub(super) use sorter::Sorter;

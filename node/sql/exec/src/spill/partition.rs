@@ -49,7 +49,7 @@ impl Partitioner {
     ) -> Result<()> {
         let writer = self.writers.get_mut(partition);
         let writer = writer.ok_or_else(|| SqlError::internal("a row has no partition"))?;
-        ctx.spill(writer, position, row).await
+        ctx.spill(writer, position, row).await.map(drop)
     }
 
     /// Returns all partitions by number, including the empty ones.

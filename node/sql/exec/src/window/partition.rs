@@ -80,7 +80,7 @@ impl Partition {
             self.rows.push_back(row);
             return Ok(());
         }
-        ctx.spill(&mut self.writer, 0, &row).await
+        ctx.spill(&mut self.writer, 0, &row).await.map(drop)
     }
 
     /// Ends the input, so that the rows can be taken.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use crdb_sql_catalog::elements::KeyAction;
 use crdb_sql_catalog::encoding::format_values;
-use crdb_sql_expr::SlotValue;
+use crdb_sql_expr::{SlotRows, SlotValue};
 use crdb_sql_plan::physical::{ForeignKeyPlan, KeyProbe, LockWait, RowLock, Scan, TableRules};
 use crdb_sql_runtime::planted::PlantedSqlBug;
 use crdb_value::{Datum, Result, Row, RowSet, SqlError, SqlState, SqlType};
@@ -55,7 +55,12 @@ impl<'p> ProbeScan<'p> {
         if let Some(lookup) = &probe.lookup {
             op.narrow(lookup.padded_spans(scan, values.iter(), &probe.padding));
         }
-        Ok(Self { op, slots: vec![SlotValue::Rows(Arc::new(ctx.slot_rows(values).await?))] })
+        let mut keys = SlotRows::default();
+        for row in values {
+            ctx.yield_budget.spend().await?;
+            keys.push(row);
+        }
+        Ok(Self { op, slots: vec![SlotValue::Rows(Arc::new(keys))] })
     }
 
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {

@@ -41,12 +41,11 @@ fn can_stream(plan: &InsertPlan) -> bool {
             | Plan::Project { input, .. }
             | Plan::ProjectSet { input, .. }
             | Plan::Expand { input, .. }
-            | Plan::Barrier(input)
             | Plan::Ordinality(input)
             | Plan::Aggregate { input, .. }
             | Plan::Distinct { input, .. }
             | Plan::Sort { input, .. }
-            | Plan::Enclosing { input, .. }
+            | Plan::Scope { input, .. }
             | Plan::Window { input, .. }
             | Plan::Limit { input, .. } => avoids_table(input, table),
             Plan::Join(join) => {
@@ -54,15 +53,13 @@ fn can_stream(plan: &InsertPlan) -> bool {
                     && avoids_table(&join.left, table)
                     && avoids_table(&join.right, table)
             }
-            Plan::LateralJoin(join) => {
-                avoids_table(&join.left, table) && avoids_table(&join.right, table)
-            }
+            Plan::Merge { inputs, .. } => inputs.iter().all(|it| avoids_table(it, table)),
             Plan::SetOp { left, right, .. } => {
                 avoids_table(left, table) && avoids_table(right, table)
             }
             Plan::Apply { input, items } => {
                 let avoids = |item: &ApplyItem| {
-                    matches!(item.kind, ApplyKind::Call(BlockingFn::NextValue))
+                    matches!(item.kind, ApplyKind::Call(BlockingFn::NextValue) | ApplyKind::Value)
                         || item.plan().is_some_and(|plan| avoids_table(plan, table))
                 };
                 avoids_table(input, table) && items.iter().all(avoids)

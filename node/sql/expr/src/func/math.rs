@@ -155,6 +155,11 @@ pub(super) const TABLE: &[Builtin] = &[
         S::Numeric,
         |_, a| dec(decimal_at(a, 0).round(int_at(a, 1))),
     ),
+    Builtin::new("round", &[FLOAT, INT], S::Float8, |_, a| {
+        let rounded =
+            Decimal::from_f64(float_at(a, 0))?.with_mode(int_at(a, 1), RoundingMode::HalfEven);
+        float(rounded.to_f64())
+    }),
     Builtin::new("trunc", &[NUM], S::Numeric, |_, a| {
         dec(decimal_at(a, 0).with_mode(0, RoundingMode::Down))
     }),

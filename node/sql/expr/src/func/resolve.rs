@@ -91,6 +91,12 @@ pub fn resolve(name: &str, given: &[SqlType]) -> Result<Resolved> {
     let mut tie = false;
     for entry in candidates(name) {
         let Some((score, resolved)) = match_overload(entry, given) else { continue };
+        // An integer or a literal would prefer the float overload, but is rounded as a numeric.
+        if let ("round", [value, _], SqlType::Float8) = (name, given, resolved.result)
+            && !matches!(value, SqlType::Float4 | SqlType::Float8)
+        {
+            continue;
+        }
         match &best {
             Some((old, _)) if *old > score => {}
             Some((old, _)) if *old == score => tie = true,

@@ -314,7 +314,7 @@ fn at_zone(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         Datum::Interval(Interval { months: 0, days: 0, micros }) => {
             datetime::fixed_zone(micros / SECOND)
         }
-        other => other.as_str().and_then(datetime::parse_zone),
+        other => other.as_str().and_then(datetime::parse_zone_or_abbreviation),
     };
     let zone = zone.ok_or_else(|| {
         let message =

@@ -145,7 +145,7 @@ pub fn pushable_conjuncts(filter: &Expr) -> (Vec<&Expr>, bool) {
             Expr::And(left, right) => pending.extend([&**right, &**left]),
             _ if pushable.len() < DEPTH_MAX && is_pushable(conjunct) => pushable.push(conjunct),
             // A later conjunct must not spare rows the side effects of this one.
-            _ if conjunct.any(&mut |e| matches!(e, Expr::Call(f, _) if f.0.volatile)) => {
+            _ if conjunct.is_volatile() => {
                 return (pushable, false);
             }
             _ => is_whole = false,

@@ -9,7 +9,9 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::raw::{Aggregate, Raw, Typed, Unplanned, has_aggregate, has_srf, needs_apply};
+use super::raw::{
+    Aggregate, Raw, SharedOperands, Typed, Unplanned, has_aggregate, has_srf, needs_apply,
+};
 use super::scope::{Clause, Scope};
 use super::types::common_type;
 use crate::physical::{AdvisoryMode, BlockingFn, LockWait, SizedPart, WindowFunction};
@@ -131,7 +133,12 @@ impl Analyzer<'_> {
             }
             return Ok(Typed::new(Raw::Unplanned(Unplanned::Call(function), args), result));
         }
-        let resolved = resolve(name, &types)?;
+        let resolved = match resolve(name, &types) {
+            Err(error) if error.code == SqlState::UNDEFINED_FUNCTION => {
+                return self.cast_by_name(name, args).ok_or(error)?;
+            }
+            resolved => resolved?,
+        };
         self.volatile |= resolved.entry.volatile;
         self.effects += usize::from(resolved.entry.has_effects);
         let args = args
@@ -140,6 +147,15 @@ impl Analyzer<'_> {
             .map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment))
             .collect::<Result<_>>()?;
         Ok(Typed::new(Raw::Call(FuncRef(resolved.entry), args), resolved.result))
+    }
+
+    /// Reads `date(x)` as `x::date`. Returns `None` if there is no such cast.
+    fn cast_by_name(&mut self, name: &str, mut args: Vec<Typed>) -> Option<Result<Typed>> {
+        let ty = SqlType::from_name(name).filter(|ty| ty.pg_name() == name && args.len() == 1)?;
+        match self.coerce(args.pop()?, TypeSpec::plain(ty), CastContext::Explicit) {
+            Err(error) if error.code == SqlState::CANNOT_COERCE => None,
+            cast => Some(cast.map(|expr| Typed::new(expr, ty))),
+        }
     }
 
     /// Coerces an argument of a blocking function. As in PostgreSQL, text converts to `regclass`.
@@ -169,13 +185,14 @@ impl Analyzer<'_> {
         let Ok([l, r]) = <[Typed; 2]>::try_from(args) else {
             return Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, "nullif takes two arguments"));
         };
-        let ty = l.ty();
+        let mut shared = SharedOperands::default();
+        let (ty, l) = (l.ty(), shared.add(l));
         let (left, right) = self.coerce_for_comparison(l.clone(), r, "=", ast::Pos::UNKNOWN)?;
         let ty = if ty == SqlType::Unknown { SqlType::Text } else { ty };
         let value = self.coerce_implicit(l, ty)?;
         let equal = Raw::Compare(crdb_sql_expr::CmpOp::Eq, Box::new(left), Box::new(right));
         let branches = vec![(equal, Raw::Const(Datum::Null))];
-        Ok(Typed::new(Raw::Case { branches, otherwise: Box::new(value) }, ty))
+        Ok(Typed::new(shared.around(Raw::Case { branches, otherwise: Box::new(value) }), ty))
     }
 
     fn if_function(&mut self, args: Vec<Typed>) -> Result<Typed> {
@@ -202,8 +219,6 @@ impl Analyzer<'_> {
                 "aggregate function calls cannot be nested",
             ));
         }
-        let read_before: Vec<usize> =
-            self.outer_queries.iter().map(|frame| frame.columns.len()).collect();
         self.in_aggregate = true;
         let result = self.aggregate_inner(scope, call, name, clause);
         self.in_aggregate = false;
@@ -211,9 +226,7 @@ impl Analyzer<'_> {
         // An aggregate belongs to the innermost query whose columns it reads.
         let level = innermost_level(&result.expr);
         let owner = self.outer_queries.len().saturating_sub(level);
-        let Some((frame, read_before)) =
-            self.outer_queries.get_mut(owner).zip(read_before.get(owner))
-        else {
+        let Some(frame) = self.outer_queries.get_mut(owner) else {
             return check_aggregates(clause, name).map(|()| result);
         };
         check_aggregates(frame.clause, name)?;
@@ -222,11 +235,9 @@ impl Analyzer<'_> {
                 "a correlated subquery in an aggregate of an enclosing query",
             ));
         }
-        let column = frame.scope.columns.len() + frame.scope.aggregates.len();
-        frame.columns.truncate(*read_before);
-        frame.columns.push(column);
+        let column = self.ids.add();
         let call = std::mem::replace(&mut result.expr, Raw::Outer { level, column });
-        frame.scope.aggregates.push(rebase_to_outer(call, level)?);
+        frame.scope.aggregates.push((column, rebase_to_outer(call, level)?));
         Ok(result)
     }
 

@@ -12,30 +12,29 @@ use crdb_sqlfront::ast;
 use crdb_value::Result;
 
 use super::Analyzer;
-use super::from::check_aliases;
-use super::index::apply_hint;
+use super::join::check_aliases;
 use super::raw::{Raw, lower};
 use super::row_security::PolicyUse;
 use super::rules::Changes;
 use super::scope::{Clause, Scope, rename_scope, table_scope};
-use super::write::{Output, column_ids};
-use crate::physical::{
-    DeletePlan, Join, JoinKind, Plan, RowLock, StatementPlan, UpdatePlan, optimize_from,
-    use_columns,
-};
+use super::write::{Output, bind_returning, column_ids};
+use crate::logical::scalar::columns_of;
+use crate::logical::{ColumnId, Join, Node, Op, Subplan, TableScan};
+use crate::optimize::bind_to;
+use crate::physical::{DeletePlan, JoinKind, RowLock, StatementPlan, UpdatePlan};
 
 /// The clauses that choose the rows to change.
 struct TargetRows {
     table: Arc<TableDesc>,
     /// The locking scan of the table.
-    scan: Plan,
+    scan: TableScan,
     /// The rows of FROM or USING.
-    others: Option<Plan>,
+    others: Option<Node>,
     /// The columns of the table, and then those of `others`.
     scope: Scope,
     filter: Option<Raw>,
     keys: Vec<SortKey>,
-    limit: Option<Expr>,
+    limit: Op,
 }
 
 impl Analyzer<'_> {
@@ -51,11 +50,9 @@ impl Analyzer<'_> {
         let is_exempt = privilege == TRUNCATE && table.is_emptied_at_commit();
         let table =
             table.require(&mut self.needs, self.run_as, if is_exempt { 0 } else { privilege });
-        let mut scan = self.table_scan(table)?;
-        scan.lock = Some(RowLock::WRITE);
-        let (mut scan, mut scope) = (Plan::Scan(Box::new(scan)), table_scope(table, &database));
-        apply_hint(&mut scan, target.index_hint.as_ref())?;
-        target.index_hint.iter().for_each(|it| self.needs.add_hint(self.run_as, table, &it.value));
+        let mut scan = self.scan_of(table, target)?;
+        scan.source.lock = Some(RowLock::WRITE);
+        let mut scope = table_scope(table, &database, scan.columns());
         rename_scope(&mut scope, target.alias.as_ref().map(|it| &it.name));
         let mut others = None;
         if !extra.is_empty() {
@@ -66,7 +63,15 @@ impl Analyzer<'_> {
         }
         let filter = filter.map(|e| self.condition(&mut scope, e, Clause::Plain("WHERE"), "WHERE"));
         let (table, filter) = (Arc::clone(table), filter.transpose()?);
-        Ok(TargetRows { table, scan, others, scope, filter, keys: Vec::new(), limit: None })
+        Ok(TargetRows {
+            table,
+            scan,
+            others,
+            scope,
+            filter,
+            keys: Vec::new(),
+            limit: Op::Limit { limit: None, offset: None },
+        })
     }
 
     fn order_and_limit(
@@ -80,40 +85,22 @@ impl Analyzer<'_> {
             let expr = self.lower_uncorrelated(typed.expr, "ORDER BY")?;
             rows.keys.push(self.sort_key(key, expr));
         }
-        rows.limit = limit.map(|it| self.row_count(it, "LIMIT")).transpose()?;
+        rows.limit = self.limit(limit, None)?;
         Ok(())
     }
 
-    /// Plans the rows that the policies for `uses` allow, followed by the results of the subqueries
-    /// in `exprs`.
-    fn plan_rows(
-        &mut self,
-        rows: TargetRows,
-        uses: &[PolicyUse],
-        exprs: &mut [&mut Raw],
-    ) -> Result<Plan> {
-        let TargetRows { table, scan: mut plan, others, scope, filter, keys, limit } = rows;
-        let (own, width) = (table.columns.len(), scope.columns.len());
-        if !uses.is_empty() {
-            self.secure_scan(&mut plan, uses)?;
-        }
+    /// Plans the rows that the policies for `uses` allow. The result has the table's columns.
+    fn plan_rows(&mut self, rows: TargetRows, uses: &[PolicyUse]) -> Result<Subplan> {
+        let TargetRows { scan, others, filter, keys, limit, .. } = rows;
+        let columns = scan.columns().collect();
+        let mut plan = self.secure_scan(scan, uses)?;
         if let Some(others) = others {
-            let join = Join::new(JoinKind::Inner, (plan, own), (others, width - own));
-            plan = Plan::Join(Box::new(join));
+            plan = Join::new(JoinKind::Inner, plan, others, Vec::new()).into();
         }
         if let Some(condition) = filter {
-            plan = self.filter_plan(plan, width, condition)?;
+            plan = self.filter(plan, condition)?;
         }
-        if !keys.is_empty() {
-            plan = Plan::Sort { input: Box::new(plan), keys };
-        }
-        if let Some(limit) = limit {
-            super::query::push_limit(&mut plan, &limit);
-            plan = Plan::Limit { input: Box::new(plan), limit: Some(limit), offset: None };
-        }
-        let (mut plan, _) = self.plan_subqueries(plan, width, exprs)?;
-        mark_all_columns_used(&mut plan, &scope);
-        optimize_from(&mut plan).map(|()| plan)
+        Ok(Subplan { node: plan.then(Op::Sort(keys)).then(limit), columns })
     }
 
     pub(super) fn update(&mut self, update: &ast::Update) -> Result<Output> {
@@ -127,15 +114,22 @@ impl Analyzer<'_> {
         let reads = self.reads_target(&table, &rows.scope);
         let assigned: Vec<usize> = sets.iter().map(|(at, _)| *at).collect();
         self.needs.add_relation((self.run_as, table.id, UPDATE), column_ids(&table, &assigned));
-        let mut exprs: Vec<&mut Raw> = sets.iter_mut().map(|(_, e)| e).collect();
-        let plan = self.plan_rows(rows, &PolicyUse::UPDATE.with_reads(reads), &mut exprs)?;
+        let mut plan = self.plan_rows(rows, &PolicyUse::UPDATE.with_reads(reads))?;
+        plan.node = self.plan_subqueries(plan.node, sets.iter_mut().map(|(_, e)| e))?;
+        let sets: Vec<(usize, Expr)> =
+            sets.into_iter().map(|(at, e)| Ok((at, lower(e)?))).collect::<Result<_>>()?;
+        let layout =
+            append_read(&mut plan, sets.iter().map(|(_, e)| e).chain(returning.iter().flatten()));
         if scoped {
             self.ctes.pop();
         }
         let new_checks = self.policy_checks(&table, &PolicyUse::UPDATED.with_reads(reads))?;
         let rules = self.write_rules(&table, Changes::update(&table, assigned))?;
-        let query = self.finish(plan);
-        let sets = sets.into_iter().map(|(at, e)| Ok((at, lower(e)?))).collect::<Result<_>>()?;
+        let (query, returning) = (self.finish(plan)?, bind_returning(returning, &layout)?);
+        let sets = sets
+            .into_iter()
+            .map(|(at, e)| Ok((at, bind_to(e, &layout)?)))
+            .collect::<Result<_>>()?;
         let plan = UpdatePlan { table, rules, query, sets, new_checks, returning };
         Ok((StatementPlan::Update(Box::new(plan)), columns))
     }
@@ -150,11 +144,12 @@ impl Analyzer<'_> {
         let reads = self.reads_target(&table, &rows.scope);
         // Policies do not apply to TRUNCATE.
         let uses = if truncates { Vec::new() } else { PolicyUse::DELETE.with_reads(reads) };
-        let plan = self.plan_rows(rows, &uses, &mut [])?;
+        let mut plan = self.plan_rows(rows, &uses)?;
+        let layout = append_read(&mut plan, returning.iter().flatten());
         if scoped {
             self.ctes.pop();
         }
-        let query = self.finish(plan);
+        let (query, returning) = (self.finish(plan)?, bind_returning(returning, &layout)?);
         let rules =
             self.write_rules(&table, Changes { deletes: true, truncates, ..Changes::default() })?;
         let plan = DeletePlan { table, rules, query, returning };
@@ -162,14 +157,10 @@ impl Analyzer<'_> {
     }
 }
 
-/// Marks all columns as used, because statements that write need whole rows.
-fn mark_all_columns_used(plan: &mut Plan, scope: &Scope) {
-    match plan {
-        Plan::Limit { input, .. }
-        | Plan::Sort { input, .. }
-        | Plan::Project { input, .. }
-        | Plan::Filter { input, .. }
-        | Plan::Apply { input, .. } => mark_all_columns_used(input, scope),
-        other => use_columns(other, &vec![true; scope.columns.len()]),
-    }
+/// Appends the further columns that `exprs` read to the result of a plan, and returns its layout.
+fn append_read<'a>(plan: &mut Subplan, exprs: impl IntoIterator<Item = &'a Expr>) -> Vec<ColumnId> {
+    let mut read = columns_of(exprs);
+    plan.columns.iter().for_each(|id| _ = read.remove(id));
+    plan.columns.extend(read);
+    plan.columns.clone()
 }

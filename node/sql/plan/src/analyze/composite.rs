@@ -9,6 +9,7 @@ use crdb_sql_catalog::is_unused_alias;
 use crdb_sql_expr::FuncRef;
 use crdb_sql_expr::func::{Builtin, array_at, int_at, str_at};
 use crdb_sqlfront::ast::{self, ALL_FIELDS};
+use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
@@ -59,6 +60,13 @@ impl Analyzer<'_> {
             let at = self.expr(scope, at, clause)?;
             let args = vec![array.expr, self.coerce_implicit(at, SqlType::Int8)?];
             return Ok(Typed::new(Raw::Call(FuncRef(&NAME_BYTE), args), SqlType::QChar));
+        }
+        if let (SqlType::Jsonb, ast::Subscript::Index(at)) = (given, subscript) {
+            // As a path, a string may stand for an array's index, and a number for an object's key.
+            let at = self.expr(scope, at, clause)?;
+            let at = self.coerce(at, TypeSpec::plain(SqlType::Text), CastContext::Explicit)?;
+            let path = self.array(vec![Typed::new(at, SqlType::Text)], e.pos())?;
+            return self.operator(&ast::BinaryOp::JsonGetPath, array, path, e.pos());
         }
         let ty @ SqlType::Array(elem) = given.vector_as_array() else {
             let message = format!("cannot subscript type {given} because it is not an array");
@@ -235,7 +243,9 @@ impl Analyzer<'_> {
         let (mut members, mut absent) = (Vec::new(), Vec::new());
         for column in &columns {
             let parts = [table, &[ast::Ident::synthetic(&column.name)]].concat();
-            let value = self.resolve_column(scope, &ast::ColumnRef { parts })?;
+            // The columns of a subquery may have the same name.
+            let value =
+                self.resolve_column_with(scope, &ast::ColumnRef { parts }, Some(column.id))?;
             if column.is_function {
                 return Ok(Some(value));
             }

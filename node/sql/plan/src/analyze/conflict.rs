@@ -12,6 +12,7 @@ use super::Analyzer;
 use super::raw::lower;
 use super::scope::{Clause, Place, Scope, rename_scope, table_scope};
 use super::write::target;
+use crate::optimize::bind_to;
 use crate::physical::{Conflict, IndexPlan, TableRules, implies};
 
 /// Marks the columns of the arbiters as used, because a conflict reveals their values.
@@ -51,26 +52,24 @@ impl Analyzer<'_> {
             .with_position(on.pos.0));
         }
         let Some(assignments) = &on.update else { return Ok(Conflict::DoNothing) };
-        let mut scope = table_scope(table, place);
+        let mut scope = table_scope(table, place, self.ids.add_range(table.columns.len()));
         rename_scope(&mut scope, insert.alias.as_ref());
-        let mut new = table_scope(table, place);
+        let mut new = table_scope(table, place, self.ids.add_range(table.columns.len()));
         rename_scope(&mut new, Some(&ast::Ident::synthetic("excluded")));
 
         scope.columns.extend(new.columns);
-        let sets = self.assignments(table, &mut scope, assignments)?;
-        let filter = match &on.filter {
+        let mut sets = self.assignments(table, &mut scope, assignments)?;
+        let mut filter = match &on.filter {
             Some(e) => Some(self.condition(&mut scope, e, Clause::Plain("WHERE"), "WHERE")?),
             None => None,
         };
         self.need_reads(&scope.columns);
-        let (mut set_subqueries, mut filter_subqueries) = (Vec::new(), Vec::new());
-        let mut planned = |mut e, items: &mut Vec<_>| {
-            self.extract_subqueries(&mut e, scope.columns.len(), items)?;
-            lower(e)
-        };
-        let sets = sets.into_iter().map(|(at, e)| Ok((at, planned(e, &mut set_subqueries)?)));
+        let (mut set_row, mut filter_row) = (scope.ids(), scope.ids());
+        let set_subqueries = self.row_items(sets.iter_mut().map(|(_, e)| e), &mut set_row)?;
+        let filter_subqueries = self.row_items(&mut filter, &mut filter_row)?;
+        let sets = sets.into_iter().map(|(at, e)| Ok((at, bind_to(lower(e)?, &set_row)?)));
         let sets = sets.collect::<Result<_>>()?;
-        let filter = filter.map(|e| planned(e, &mut filter_subqueries)).transpose()?;
+        let filter = filter.map(|e| bind_to(lower(e)?, &filter_row)).transpose()?;
         // A subquery that runs for each row must not see the rows before it.
         if set_subqueries.iter().chain(&filter_subqueries).any(|item| item.plan().is_some()) {
             self.staged.get_or_insert_default();

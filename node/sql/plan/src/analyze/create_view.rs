@@ -78,7 +78,8 @@ pub fn new_condition(
     };
     let analyze = |analyzer: &mut Analyzer<'_>, e| {
         let schema = catalog.schema_name(table.schema).to_owned();
-        let mut scope = table_scope(table, &Place { database: info.env.database.clone(), schema });
+        let place = Place { database: info.env.database.clone(), schema };
+        let mut scope = table_scope(table, &place, analyzer.ids.add_range(table.columns.len()));
         analyzer.condition(&mut scope, e, Clause::Plain("policy expressions"), "POLICY").map(drop)
     };
     let (mut e, mut refusals) = (condition.clone(), Refusals(None));

@@ -163,7 +163,7 @@ pub fn with_renamed_labels(
     (analyzer.bindings, analyzer.home) = (Some(Box::default()), Some(table.database));
     analyzer.default_sequences =
         table.columns.iter().flat_map(|it| &it.sequences).copied().collect();
-    let mut scope = table_scope(table, &Place::default());
+    let mut scope = table_scope(table, &Place::default(), 0..);
     let typed = analyzer.expr(&mut scope, &e, Clause::Plain("stored expressions"))?;
     if let Some(spec) = result {
         analyzer.coerce(typed, spec, CastContext::Explicit)?;

@@ -9,7 +9,8 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::raw::{Raw, Typed, has_srf, lower};
+use super::comparison::no_operator;
+use super::raw::{Raw, SharedOperands, Typed, boolean, has_srf, lower};
 use super::scope::{Clause, Scope};
 use super::types::{common_type, has_session_input};
 
@@ -28,18 +29,6 @@ pub(super) fn comparison(op: &BinaryOp) -> Option<CmpOp> {
 /// Returns the spelling of a built-in operator as a static string.
 fn operator_name(op: &BinaryOp) -> Option<&'static str> {
     op::NAMES.split(' ').find(|it| *it == op.as_str())
-}
-
-fn no_operator(name: &str, left: SqlType, right: SqlType, pos: ast::Pos) -> SqlError {
-    SqlError::new(
-        SqlState::UNDEFINED_FUNCTION,
-        format!("operator does not exist: {left} {name} {right}"),
-    )
-    .with_hint(
-        "No operator matches the given name and argument types. You might need to add explicit type \
-         casts.",
-    )
-    .with_position(pos.0)
 }
 
 impl Analyzer<'_> {
@@ -102,12 +91,13 @@ impl Analyzer<'_> {
                 self.in_list(scope, expr, list, *negated, *pos, clause)
             }
             ast::Expr::Between { expr, low, high, negated, pos } => {
-                let value = self.expr(scope, expr, clause)?;
+                let mut shared = SharedOperands::default();
+                let value = shared.add(self.expr(scope, expr, clause)?);
                 let low = self.expr(scope, low, clause)?;
                 let high = self.expr(scope, high, clause)?;
                 let from = self.compare(CmpOp::GtEq, value.clone(), low, *pos)?;
                 let to = self.compare(CmpOp::LtEq, value, high, *pos)?;
-                let both = Raw::And(Box::new(from), Box::new(to));
+                let both = shared.around(Raw::And(Box::new(from), Box::new(to)));
                 Ok(boolean(if *negated { Raw::Not(Box::new(both)) } else { both }))
             }
             ast::Expr::Like { expr, pattern, kind, escape, negated, .. } => {
@@ -319,10 +309,10 @@ impl Analyzer<'_> {
             let r = Box::new(self.condition(scope, right, clause, name)?);
             return Ok(boolean(if *op == BinaryOp::And { Raw::And(l, r) } else { Raw::Or(l, r) }));
         }
-        if let (ast::Expr::Row(l, _), ast::Expr::Row(r, _), Some(cmp)) =
-            (left, right, comparison(op))
+        if let Some(op) = comparison(op)
+            && let Some(rows) = self.row_comparison(scope, (left, op, right), pos, clause)?
         {
-            return self.compare_rows(scope, l, r, cmp, pos, clause).map(boolean);
+            return Ok(boolean(rows));
         }
         let l = self.expr(scope, left, clause)?;
         let r = self.expr(scope, right, clause)?;
@@ -359,98 +349,6 @@ impl Analyzer<'_> {
         Ok(Typed::new(Raw::Binary(found, Box::new(left), Box::new(right)), found.result))
     }
 
-    /// Coerces both operands to the type in which they are compared.
-    pub(super) fn coerce_for_comparison(
-        &mut self,
-        l: Typed,
-        r: Typed,
-        name: &str,
-        pos: ast::Pos,
-    ) -> Result<(Raw, Raw)> {
-        let (lt, rt) = (l.ty(), r.ty());
-        // Record comparison does not coerce fields, so their types must be equal.
-        if (lt, rt) == (SqlType::Record, SqlType::Record) {
-            let types = |it: &Typed| {
-                self.fields(it.clone())
-                    .map(|all| all.iter().map(|(_, it)| it.ty()).collect::<Vec<_>>())
-            };
-            if types(&l)? != types(&r)? {
-                return Err(SqlError::unsupported("comparing records whose fields differ in type")
-                    .with_position(pos.0));
-            }
-        }
-        let (l, r) = (self.coerce_to_char(l, rt)?, self.coerce_to_char(r, lt)?);
-        let ty = op::comparison_type(lt, rt).ok_or_else(|| no_operator(name, lt, rt, pos))?;
-        let left = self.coerce(l, TypeSpec::plain(ty), CastContext::Assignment);
-        let right = self.coerce(r, TypeSpec::plain(ty), CastContext::Assignment);
-        match (left, right) {
-            (Ok(l), Ok(r)) => Ok((l, r)),
-            (Err(e), _) | (_, Err(e)) => Err(e.with_position(pos.0)),
-        }
-    }
-
-    /// Types a literal or a `varchar` as `char(n)` if the other operand is one, so that trailing
-    /// spaces are ignored.
-    pub(super) fn coerce_to_char(&mut self, typed: Typed, other: SqlType) -> Result<Typed> {
-        if !matches!((typed.ty(), other), (SqlType::Unknown | SqlType::Varchar, SqlType::Bpchar)) {
-            return Ok(typed);
-        }
-        Ok(Typed::new(self.coerce_implicit(typed, other)?, other))
-    }
-
-    pub(super) fn compare(&mut self, op: CmpOp, l: Typed, r: Typed, pos: ast::Pos) -> Result<Raw> {
-        let (l, r) = self.coerce_for_comparison(l, r, op.as_str(), pos)?;
-        Ok(Raw::Compare(op, Box::new(l), Box::new(r)))
-    }
-
-    /// Expands `(a, b) op (c, d)` into comparisons of the columns.
-    fn compare_rows(
-        &mut self,
-        scope: &mut Scope,
-        left: &[ast::Expr],
-        right: &[ast::Expr],
-        op: CmpOp,
-        pos: ast::Pos,
-        clause: Clause,
-    ) -> Result<Raw> {
-        if left.len() != right.len() || left.is_empty() {
-            return Err(SqlError::syntax("unequal number of entries in row expressions")
-                .with_position(pos.0));
-        }
-        let left = self.exprs(scope, left, clause)?;
-        let right = self.exprs(scope, right, clause)?;
-        let pairs: Vec<(Typed, Typed)> = left.into_iter().zip(right).collect();
-        if matches!(op, CmpOp::Eq | CmpOp::NotEq) {
-            let mut all = Vec::new();
-            for (l, r) in pairs {
-                all.push(self.compare(CmpOp::Eq, l, r, pos)?);
-            }
-            let equal = Raw::all_of(all).unwrap_or(Raw::Const(Datum::Bool(true)));
-            return Ok(if op == CmpOp::Eq { equal } else { Raw::Not(Box::new(equal)) });
-        }
-        // a < c OR (a = c AND (b < d OR ..))
-        let strict = match op {
-            CmpOp::LtEq => CmpOp::Lt,
-            CmpOp::GtEq => CmpOp::Gt,
-            other => other,
-        };
-        let last = pairs.len() - 1;
-        let mut result = None;
-        for (i, (l, r)) in pairs.into_iter().enumerate().rev() {
-            let here =
-                self.compare(if i == last { op } else { strict }, l.clone(), r.clone(), pos)?;
-            result = Some(match result {
-                None => here,
-                Some(rest) => {
-                    let equal = self.compare(CmpOp::Eq, l, r, pos)?;
-                    let tail = Raw::And(Box::new(equal), Box::new(rest));
-                    Raw::Or(Box::new(here), Box::new(tail))
-                }
-            });
-        }
-        result.ok_or_else(|| SqlError::internal("an empty row comparison"))
-    }
-
     fn analyze_is_test(
         &mut self,
         scope: &mut Scope,
@@ -474,55 +372,6 @@ impl Analyzer<'_> {
             ast::IsTest::False => Raw::IsBool { expr, value: false, negated },
             _ => Raw::IsNull(expr, negated),
         }))
-    }
-
-    fn in_list(
-        &mut self,
-        scope: &mut Scope,
-        e: &ast::Expr,
-        list: &[ast::Expr],
-        negated: bool,
-        pos: ast::Pos,
-        clause: Clause,
-    ) -> Result<Typed> {
-        if let ast::Expr::Row(left, _) = e {
-            let mut any: Option<Raw> = None;
-            for item in list {
-                let ast::Expr::Row(right, _) = item else {
-                    return Err(SqlError::syntax("a row can only be in a list of rows")
-                        .with_position(pos.0));
-                };
-                let equal = self.compare_rows(scope, left, right, CmpOp::Eq, pos, clause)?;
-                any = Some(match any {
-                    None => equal,
-                    Some(old) => Raw::Or(Box::new(old), Box::new(equal)),
-                });
-            }
-            let any = any.unwrap_or(Raw::Const(Datum::Bool(false)));
-            return Ok(boolean(if negated { Raw::Not(Box::new(any)) } else { any }));
-        }
-        let value = self.expr(scope, e, clause)?;
-        let mut items = self.exprs(scope, list, clause)?;
-        let mut ty = value.ty();
-        // Untyped literals take the common type of the other operands.
-        for item in items.iter().filter(|item| item.ty() != SqlType::Unknown) {
-            ty = op::comparison_type(ty, item.ty())
-                .ok_or_else(|| no_operator("=", value.ty(), item.ty(), pos))?;
-        }
-        let others = value.ty();
-        let value = match items.iter().all(|it| it.ty() == SqlType::Bpchar) {
-            true => self.coerce_to_char(value, SqlType::Bpchar)?,
-            false => value,
-        };
-        items = items.into_iter().map(|i| self.coerce_to_char(i, others)).collect::<Result<_>>()?;
-        ty = op::comparison_type(ty, SqlType::Unknown).unwrap_or(ty);
-        let to = TypeSpec::plain(ty);
-        let expr = self.coerce(value, to, CastContext::Assignment)?;
-        let list = items
-            .into_iter()
-            .map(|item| self.coerce(item, to, CastContext::Assignment))
-            .collect::<Result<_>>()?;
-        Ok(boolean(Raw::InList { expr: Box::new(expr), list, negated }))
     }
 
     fn like(
@@ -567,6 +416,9 @@ impl Analyzer<'_> {
         clause: Clause,
     ) -> Result<Typed> {
         let operand = operand.map(|o| self.expr(scope, o, clause)).transpose()?;
+        let has_srf_operand = operand.as_ref().is_some_and(|it| has_srf(&it.expr));
+        let mut shared = SharedOperands::default();
+        let operand = operand.map(|it| shared.add(it));
         let mut conditions = Vec::new();
         let mut results = Vec::new();
         for branch in branches {
@@ -583,7 +435,8 @@ impl Analyzer<'_> {
             Some(e) => self.expr(scope, e, clause)?,
             None => Typed::new(Raw::Const(Datum::Null), SqlType::Unknown),
         });
-        if conditions.iter().chain(results.iter().map(|r| &r.expr)).any(has_srf) {
+        if has_srf_operand || conditions.iter().chain(results.iter().map(|r| &r.expr)).any(has_srf)
+        {
             return Err(srf_not_allowed("CASE").with_position(pos.0));
         }
         let types: Vec<SqlType> = results.iter().map(Typed::ty).collect();
@@ -592,12 +445,8 @@ impl Analyzer<'_> {
             results.into_iter().map(|r| self.coerce_implicit(r, ty)).collect::<Result<Vec<_>>>()?;
         let otherwise = Box::new(results.pop().unwrap_or(Raw::Const(Datum::Null)));
         let branches = conditions.into_iter().zip(results).collect();
-        Ok(Typed::new(Raw::Case { branches, otherwise }, ty))
+        Ok(Typed::new(shared.around(Raw::Case { branches, otherwise }), ty))
     }
-}
-
-pub(super) fn boolean(expr: Raw) -> Typed {
-    Typed::new(expr, SqlType::Bool)
 }
 
 fn unary_name(op: UnaryOp) -> &'static str {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crdb_keys::Span;
 use crdb_settings::Dialect;
+use crdb_sql_catalog::ZoneObject;
 use crdb_sql_catalog::elements::{IndexKeyPart, IndexState, SecondaryIndex};
 use crdb_sql_catalog::encoding::is_key_type;
 use crdb_sql_catalog::{
@@ -23,7 +24,7 @@ use super::mutability::is_mutable;
 use super::names::{column_id, generated_name};
 use super::raw::{Raw, Typed, lower};
 use super::scope::{Clause, stored_scope};
-use crate::physical::{IndexHint, IndexPlan, Plan, Scan};
+use crate::physical::{IndexHint, IndexPlan, Scan};
 
 /// The accepted operator classes. None changes the index, because strings always compare by bytes.
 const OPERATOR_CLASSES: &[&str] = &[
@@ -212,7 +213,32 @@ impl Analyzer<'_> {
         {
             scan.local_spans = self.local_spans(table).into();
         }
+        scan.is_remote = self.is_remote(table);
         Ok(scan)
+    }
+
+    /// Whether a zone configuration keeps the lease of some rows out of this node's region.
+    fn is_remote(&self, table: &Arc<TableDesc>) -> bool {
+        let mut zones: Vec<_> = match table.primary.partitioning.partitions.is_empty() {
+            true => vec![ZoneObject::Index(Arc::clone(table))],
+            false => table.partition_zones().into_iter().map(|(_, it)| it).collect(),
+        };
+        zones.iter_mut().for_each(|it| *it = it.nearest_configured(self.snapshot));
+        zones.retain(|it| self.snapshot.zones.is_configured(it.path().id()));
+        if zones.is_empty() {
+            return false;
+        }
+        let mut stores = (self.info.stores)();
+        let own = stores.iter().find(|store| store.node_id == self.info.env.node.node_id);
+        let Some(region) = own.map(|it| it.locality.first().cloned()) else { return false };
+        stores.retain(|store| store.locality.first() == region.as_ref());
+        zones.iter().any(|zone| {
+            let config = self.snapshot.zones.compiled(&zone.path());
+            let preferred = config.lease_preferences.first();
+            !stores.iter().any(|it| {
+                config.allows_voter(it) && preferred.is_none_or(|wanted| wanted.allows(it))
+            })
+        })
     }
 
     /// Lists the spans of the partitions whose zone configuration puts the lease on nodes like this
@@ -301,10 +327,10 @@ fn check_key_type(ty: SqlType) -> Result<()> {
 }
 
 /// Applies the index hint of a table in FROM.
-pub(super) fn apply_hint(plan: &mut Plan, hint: Option<&ast::Ident>) -> Result<()> {
+pub(super) fn apply_hint(scan: Option<&mut Scan>, hint: Option<&ast::Ident>) -> Result<()> {
     let Some(name) = hint else { return Ok(()) };
     let missing = || undefined_index(&name.value).with_position(name.pos.0);
-    let Plan::Scan(scan) = plan else { return Err(missing()) };
+    let scan = scan.ok_or_else(missing)?;
     let is_named = |it: &SecondaryIndex| it.state() == IndexState::Public && it.name == name.value;
     scan.hint =
         Some(match scan.indexes.iter().find(|index| index.layout.desc.name == name.value) {

@@ -1,4 +1,5 @@
-//! The analyzer, which turns a syntax tree into a typed plan.
+//! The analyzer, or binder, which turns a syntax tree into a typed logical plan and hands that to
+//! the optimizer.
 //!
 //! It resolves names, types, operators and aggregates. A query is analyzed against a stack of
 //! scopes: its own, and those of its outer queries. A reference to an outer column makes every
@@ -10,30 +11,37 @@ mod call;
 mod change;
 mod column;
 mod comment;
+mod comparison;
 mod composite;
 mod conflict;
 mod constraint;
 mod context;
 mod conversion;
 mod create_view;
-mod distinct_on;
 mod early_needs;
 mod effects;
 mod enums;
+mod explain;
 mod expr;
+mod extract;
 mod frame;
 mod from;
 mod group;
 mod grouping_sets;
 mod index;
+mod join;
+mod locked_items;
 mod locking;
 mod mutability;
 mod names;
 mod needs;
 mod objects;
+mod output;
 mod partition;
+mod planning;
 mod query;
 mod raw;
+mod recursion;
 mod row_security;
 mod rules;
 mod scope;
@@ -50,7 +58,7 @@ mod window;
 mod with;
 mod write;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 pub use alter::{
     TableDraft, draft_alteration, not_valid_error, rename_index, undefined_constraint,
@@ -86,7 +94,7 @@ pub use table::{new_table, with_primary_key};
 pub use utility::{parameter_types, zone_field_type};
 
 use self::bindings::Bindings;
-use self::locking::LockedItems;
+use self::locked_items::LockedItems;
 use self::names::{NamedRelation, lookup_except};
 use self::raw::{Raw, Typed, lower};
 use self::scope::{
@@ -94,7 +102,8 @@ use self::scope::{
 };
 use self::types::coerce;
 use self::view::{Expansion, view_write_error};
-use crate::physical::{Column, Plan, PlanTables, SlotPlan, StagedPart, StatementPlan};
+use crate::logical::{ColumnId, ColumnIds, SharedQuery, Slot};
+use crate::physical::{Column, ParameterUse, PlanTables, StagedPart, StatementPlan};
 
 /// An analyzed statement.
 pub struct Analyzed {
@@ -102,6 +111,7 @@ pub struct Analyzed {
     pub columns: Option<Vec<Column>>,
     pub params: Vec<SqlType>,
     pub tables: PlanTables,
+    pub parameters: ParameterUse,
 }
 
 /// The state of one statement's analysis.
@@ -111,13 +121,22 @@ pub(crate) struct Analyzer<'a> {
     params: Vec<Option<SqlType>>,
     outer_queries: Vec<OuterQuery>,
     ctes: Vec<HashMap<String, Cte>>,
+    /// The values of the parameters, if the plan is for only one execution.
+    values: Option<&'a [Datum]>,
+    parameters: ParameterUse,
+    ids: ColumnIds,
     /// The counter that numbers materialized and recursive WITH queries.
     shared: usize,
+    shared_queries: BTreeMap<usize, SharedQuery>,
+    /// Whether several parts of the statement are planned apart, and may read the same WITH query.
+    has_separate_parts: bool,
+    /// The plans before and after each rewrite, for `EXPLAIN (REWRITES)`.
+    trace: Option<Vec<String>>,
     /// Whether a volatile function was analyzed since the flag was last reset.
     volatile: bool,
     /// The number of calls with side effects that were analyzed.
     effects: usize,
-    slots: Vec<SlotPlan>,
+    slots: Vec<Slot>,
     /// The number of slots that earlier parts of the statement have taken from `slots`.
     taken_slots: usize,
     /// Whether the next WITH clause is the statement's own, which alone may have writes.
@@ -167,7 +186,13 @@ impl<'a> Analyzer<'a> {
             params,
             outer_queries: Vec::new(),
             ctes: Vec::new(),
+            values: None,
+            parameters: ParameterUse::default(),
+            ids: ColumnIds::default(),
             shared: 0,
+            shared_queries: BTreeMap::new(),
+            has_separate_parts: false,
+            trace: None,
             volatile: false,
             effects: 0,
             slots: Vec::new(),
@@ -194,17 +219,19 @@ impl<'a> Analyzer<'a> {
     }
 }
 
-/// Analyzes a statement. `param_types` holds the parameter types that the client specified.
+/// Analyzes a statement. `param_types` holds the parameter types that the client specified. With
+/// `values`, the plan is valid only for those values of the parameters.
 pub fn analyze(
     info: AnalysisContext<'_>,
     snapshot: &CatalogData,
     statement: &ast::Statement,
     placeholders: usize,
     param_types: &[Option<SqlType>],
+    values: Option<&[Datum]>,
 ) -> Result<Analyzed> {
     let mut params = param_types.to_vec();
     params.resize(placeholders.max(params.len()), None);
-    let mut analyzer = Analyzer::new(info, snapshot, params);
+    let mut analyzer = Analyzer { values, ..Analyzer::new(info, snapshot, params) };
     let (plan, columns) = analyzer.statement(statement)?;
     if placeholders > 0 && matches!(plan, StatementPlan::Utility) {
         analyzer.utility_params(statement)?;
@@ -223,7 +250,7 @@ pub fn analyze(
         })
         .collect::<Result<_>>()?;
     let tables = PlanTables::new(snapshot, analyzer.uses, analyzer.needs, &plan);
-    Ok(Analyzed { plan, columns, params, tables })
+    Ok(Analyzed { plan, columns, params, tables, parameters: analyzer.parameters })
 }
 
 /// Evaluates an expression without columns or subqueries, with an assignment cast to `spec`.
@@ -272,37 +299,14 @@ impl<'a> Analyzer<'a> {
         match statement {
             ast::Statement::Query(query) => self.top_level(|this| {
                 let relation = this.top_query(query)?;
-                Ok((StatementPlan::Query(this.finish(relation.plan)), Some(relation.columns)))
+                Ok((StatementPlan::Query(this.finish(relation.plan)?), Some(relation.columns)))
             }),
             ast::Statement::Insert(insert) => self.top_level(|this| this.insert(insert)),
             ast::Statement::Update(update) => self.top_level(|this| this.update(update)),
             ast::Statement::Delete(delete) => self.top_level(|this| this.delete(delete)),
-            ast::Statement::Explain(explain) => {
-                let (plan, _) = self.statement(&explain.statement)?;
-                let columns = vec![Column::new("info", SqlType::Text)];
-                let plan = match plan {
-                    // The session puts the named statement in its place.
-                    plan if matches!(*explain.statement, ast::Statement::Execute(_)) => plan,
-                    plan if !explain.analyze => StatementPlan::Explain(plan.explain(None)),
-                    StatementPlan::Utility
-                    | StatementPlan::Explain(_)
-                    | StatementPlan::ExplainAnalyze(_) => {
-                        return Err(SqlError::unsupported("EXPLAIN ANALYZE of this statement")
-                            .with_hint("It takes a query, INSERT, UPSERT, UPDATE or DELETE."));
-                    }
-                    plan => StatementPlan::ExplainAnalyze(Box::new(plan)),
-                };
-                Ok((plan, Some(columns)))
-            }
+            ast::Statement::Explain(explain) => self.explain(explain),
             _ => Ok((StatementPlan::Utility, None)),
         }
-    }
-
-    /// Combines a root plan with the uncorrelated subqueries collected so far.
-    fn finish(&mut self, root: Plan) -> crate::physical::QueryPlan {
-        self.taken_slots += self.slots.len();
-        let (slots, locks) = (std::mem::take(&mut self.slots), self.locks);
-        crate::physical::QueryPlan { slots, root, locks, locks_rows: self.locks_rows }
     }
 
     /// Resolves the target table of an INSERT, UPDATE or DELETE.
@@ -348,6 +352,20 @@ impl<'a> Analyzer<'a> {
 
     /// Resolves a column reference in `scope`, then in the outer queries.
     fn resolve_column(&mut self, scope: &mut Scope, reference: &ast::ColumnRef) -> Result<Typed> {
+        self.resolve_column_with(scope, reference, None)
+    }
+
+    /// Like [`Self::resolve_column`]. Of the columns with that name, only one with `id` counts.
+    fn resolve_column_with(
+        &mut self,
+        scope: &mut Scope,
+        reference: &ast::ColumnRef,
+        id: Option<ColumnId>,
+    ) -> Result<Typed> {
+        let find_column = |scope: &Scope, reference| match id {
+            Some(id) => Ok(scope.column(id).map(|(at, _)| at)),
+            None => find_column(scope, reference),
+        };
         self.bind(|it| it.names.extend([reference.column().value.clone()]));
         if let Some(at) = find_column(scope, reference)?
             && let Some(column) = scope.columns.get_mut(at)
@@ -357,7 +375,7 @@ impl<'a> Analyzer<'a> {
             {
                 bindings.add_row_column(reference, column);
             }
-            return Ok(Typed { expr: Raw::Column(at), spec: column.spec });
+            return Ok(Typed { expr: Raw::Column(column.id), spec: column.spec });
         }
         let depth = self.outer_queries.len();
         for index in (0..depth).rev() {
@@ -368,15 +386,12 @@ impl<'a> Analyzer<'a> {
             if let Some(bindings) = self.bindings.as_mut().filter(|_| index == 0) {
                 bindings.add_row_column(reference, column);
             }
-            let spec = column.spec;
-            if !frame.columns.contains(&at) {
-                frame.columns.push(at);
-            }
+            let (id, spec) = (column.id, column.spec);
             for frame in self.outer_queries.iter_mut().skip(index) {
                 frame.correlated = true;
             }
             self.check_stored_qualifier(scope, reference, index)?;
-            return Ok(Typed { expr: Raw::Outer { level: depth - index, column: at }, spec });
+            return Ok(Typed { expr: Raw::Outer { level: depth - index, column: id }, spec });
         }
         Err(undefined_column(scope, reference))
     }

@@ -22,7 +22,6 @@ use super::index::sync_primary_key_index;
 use super::raw::{Raw, lower};
 use super::scope::{Clause, Scope};
 use super::table::{key_column, make_key};
-use crate::physical::is_volatile;
 
 /// The session variable that allows implicit columns although the cluster setting forbids them.
 const ALLOW_IMPLICIT: &str = "experimental_enable_implicit_column_partitioning";
@@ -262,7 +261,7 @@ impl Builder<'_> {
         let mut analyzer = Analyzer::new(self.info, self.catalog, Vec::new());
         let typed = analyzer.expr(&mut Scope::default(), expr, Clause::Plain("partitions"))?;
         let mut varies = |e: &Raw| matches!(e, Raw::Unplanned(..) | Raw::Param(_));
-        if is_volatile(&typed.expr) || typed.expr.any(&mut varies) {
+        if typed.expr.is_volatile() || typed.expr.any(&mut varies) {
             return Err(SqlError::syntax(format!("partition value {expr} is not a constant")));
         }
         let (wanted, found) = (type_family(spec.ty), type_family(typed.ty()));

@@ -7,10 +7,12 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::raw::{Raw, Typed, lower_all};
+use super::raw::{Raw, Typed};
 use super::scope::{Clause, Relation, Scope};
 use super::types::{common_type, has_session_input};
-use crate::physical::{Column, Plan, SetKind};
+use crate::logical::scalar::definition;
+use crate::logical::{ColumnId, Node, Op, SetOp, Subplan};
+use crate::physical::{Column, SetKind};
 
 /// Resolves output columns and parameters of unknown type to text. A column that returns a
 /// parameter whose type was inferred elsewhere takes that type, so that the rows match their
@@ -19,9 +21,9 @@ pub(super) fn resolve_unknown_types(
     params: &mut [Option<SqlType>],
     relation: &mut Relation,
 ) -> Result<()> {
-    for (i, column) in relation.columns.iter_mut().enumerate() {
+    for (id, column) in relation.plan.columns.iter().zip(&mut relation.columns) {
         if column.ty == SqlType::Unknown {
-            column.ty = resolve_column_type(params, &relation.plan, i, SqlType::Text)?;
+            column.ty = resolve_column_type(params, &relation.plan.node, *id, SqlType::Text)?;
         }
     }
     Ok(())
@@ -34,43 +36,35 @@ pub(super) fn infer_param_types(
     relation: &mut Relation,
     wanted: impl Iterator<Item = SqlType>,
 ) -> Result<()> {
-    for (i, (column, wanted)) in relation.columns.iter_mut().zip(wanted).enumerate() {
-        if column.ty == SqlType::Unknown && is_param_column(&relation.plan, i) {
-            column.ty = resolve_column_type(params, &relation.plan, i, wanted)?;
+    let columns = relation.plan.columns.iter().zip(&mut relation.columns).zip(wanted);
+    for ((id, column), wanted) in columns.filter(|((_, it), _)| it.ty == SqlType::Unknown) {
+        let values = column_values(&relation.plan.node, *id).unwrap_or_default();
+        if !values.is_empty() && values.iter().all(|it| matches!(it, Expr::Param(_))) {
+            column.ty = resolve_column_type(params, &relation.plan.node, *id, wanted)?;
         }
     }
     Ok(())
 }
 
-/// Whether an output column is a bare parameter in every row.
-fn is_param_column(plan: &Plan, column: usize) -> bool {
-    let is_param = |e: Option<&Expr>| matches!(e, Some(Expr::Param(_)));
-    match plan {
-        Plan::Project { exprs, .. } => is_param(exprs.get(column)),
-        Plan::Values(rows) => rows.iter().all(|row| is_param(row.get(column))),
-        Plan::Limit { input, .. } | Plan::Sort { input, .. } | Plan::Distinct { input, .. } => {
-            is_param_column(input, column)
-        }
-        _ => false,
-    }
-}
-
-/// Returns the constants that an output column consists of, if its plan shows them.
-fn column_constants(plan: &Plan, column: usize) -> Option<Vec<Datum>> {
-    let constant = |row: &Vec<Expr>| match row.get(column) {
-        Some(Expr::Const(value)) => Some(value.clone()),
-        _ => None,
-    };
-    match plan {
-        Plan::Project { input, exprs } => match exprs.get(column)? {
-            Expr::Column(at) => column_constants(input, *at),
-            _ => Some(vec![constant(exprs)?]),
-        },
-        Plan::Values(rows) => rows.iter().map(constant).collect(),
-        Plan::Limit { input, .. } | Plan::Sort { input, .. } | Plan::Distinct { input, .. } => {
-            column_constants(input, column)
-        }
-        _ => None,
+/// Returns the expressions that an output column consists of, if its plan shows them.
+fn column_values(mut node: &Node, mut id: ColumnId) -> Option<Vec<&Expr>> {
+    loop {
+        node = match node {
+            Node::Values { columns, rows } => {
+                let at = columns.iter().position(|it| *it == id)?;
+                return rows.iter().map(|row| row.get(at)).collect();
+            }
+            Node::Unary(Op::Aggregate(_), _) => return None,
+            Node::Unary(op, input) => {
+                match if let Op::Compute(columns) = op { definition(columns, id) } else { None } {
+                    Some(Expr::Column(source)) => id = *source,
+                    Some(value) => return Some(vec![value]),
+                    None => {}
+                }
+                input
+            }
+            _ => return None,
+        };
     }
 }
 
@@ -78,34 +72,22 @@ fn column_constants(plan: &Plan, column: usize) -> Option<Vec<Datum>> {
 /// `wanted`, and anything else is text.
 fn resolve_column_type(
     params: &mut [Option<SqlType>],
-    plan: &Plan,
-    column: usize,
+    node: &Node,
+    id: ColumnId,
     wanted: SqlType,
 ) -> Result<SqlType> {
-    let mut settle = |e: Option<&Expr>| match e {
-        Some(Expr::Param(i)) => {
-            params.get_mut(*i).map_or(wanted, |slot| *slot.get_or_insert(wanted))
-        }
+    let mut types = column_values(node, id).into_iter().flatten().map(|e| match e {
+        Expr::Param(i) => params.get_mut(*i).map_or(wanted, |slot| *slot.get_or_insert(wanted)),
         _ => SqlType::Text,
-    };
-    match plan {
-        Plan::Project { exprs, .. } => Ok(settle(exprs.get(column))),
-        Plan::Values(rows) => {
-            let mut types = rows.iter().map(|row| settle(row.get(column)));
-            let first = types.next().unwrap_or(SqlType::Text);
-            match types.find(|ty| *ty != first) {
-                None => Ok(first),
-                Some(other) => Err(SqlError::new(
-                    SqlState::AMBIGUOUS_PARAMETER,
-                    format!("inconsistent types deduced for a parameter: {first} and {other}"),
-                )
-                .with_hint("Give each use of the parameter the same type with a cast.")),
-            }
-        }
-        Plan::Limit { input, .. } | Plan::Sort { input, .. } | Plan::Distinct { input, .. } => {
-            resolve_column_type(params, input, column, wanted)
-        }
-        _ => Ok(SqlType::Text),
+    });
+    let first = types.next().unwrap_or(SqlType::Text);
+    match types.find(|ty| *ty != first) {
+        None => Ok(first),
+        Some(other) => Err(SqlError::new(
+            SqlState::AMBIGUOUS_PARAMETER,
+            format!("inconsistent types deduced for a parameter: {first} and {other}"),
+        )
+        .with_hint("Give each use of the parameter the same type with a cast.")),
     }
 }
 
@@ -133,23 +115,21 @@ impl Analyzer<'_> {
         self.locked = outer.with_clauses_of(query);
         let result = crdb_value::stack::maybe_grow(|| self.query_inner(query));
         self.locked = outer;
-        if scoped {
-            self.ctes.pop();
-        }
-        result
+        let numbers = if scoped { self.end_with() } else { Vec::new() };
+        let mut relation = result?;
+        relation.plan.node = relation.plan.node.then(Op::Scope(numbers));
+        Ok(relation)
     }
 
     fn query_inner(&mut self, query: &ast::Query) -> Result<Relation> {
         let mut relation = match &query.body {
-            ast::QueryBody::Select(select) => {
-                self.select(select, &query.order_by, query.limit.as_ref())?
-            }
+            ast::QueryBody::Select(select) => self.select(select, &query.order_by)?,
             body => {
                 let relation = self.body(body)?;
                 self.order_output(relation, &query.order_by)?
             }
         };
-        for table in super::locking::lock_rows(query, &mut relation.plan)? {
+        for table in self.lock_rows(query, &mut relation.plan.node)? {
             if table.has_row_security() {
                 let what = "locking a table with row-level security from outside its query";
                 return Err(SqlError::unsupported(what).with_hint("Move the locking clause there."));
@@ -158,7 +138,9 @@ impl Analyzer<'_> {
         }
         self.locks |= !query.locking.is_empty();
         self.locks_rows |= !query.locking.is_empty();
-        self.limit(relation, query.limit.as_ref(), query.offset.as_ref())
+        let limit = self.limit(query.limit.as_ref(), query.offset.as_ref())?;
+        relation.plan.node = relation.plan.node.then(limit);
+        Ok(relation)
     }
 
     pub(super) fn body(&mut self, body: &ast::QueryBody) -> Result<Relation> {
@@ -167,7 +149,7 @@ impl Analyzer<'_> {
 
     fn body_inner(&mut self, body: &ast::QueryBody) -> Result<Relation> {
         match body {
-            ast::QueryBody::Select(select) => self.select(select, &[], None),
+            ast::QueryBody::Select(select) => self.select(select, &[]),
             ast::QueryBody::Query(query) => self.query(query),
             ast::QueryBody::Values(values) => self.values(values),
             ast::QueryBody::SetOp { op, all, left, right, pos } => {
@@ -206,7 +188,12 @@ impl Analyzer<'_> {
             }
             exprs.push(self.lower_values(out)?);
         }
-        Ok(Relation { plan: Plan::Values(exprs), columns })
+        Ok(Relation { plan: self.values_plan(exprs, width), columns })
+    }
+
+    pub(super) fn values_plan(&mut self, rows: Vec<Vec<Expr>>, width: usize) -> Subplan {
+        let columns: Vec<ColumnId> = self.ids.add_range(width).collect();
+        Subplan { node: Node::Values { columns: columns.clone(), rows }, columns }
     }
 
     pub(super) fn set_op(
@@ -238,44 +225,46 @@ impl Analyzer<'_> {
             .zip(&types)
             .map(|(c, ty)| Column::new(c.name.clone(), *ty))
             .collect();
-        let left = Box::new(self.convert(left, &types)?);
-        let right = Box::new(self.convert(right, &types)?);
-        Ok(Relation { plan: Plan::SetOp { kind, all, left, right }, columns })
+        let inputs = [self.convert(left, &types)?, self.convert(right, &types)?];
+        let ids: Vec<ColumnId> = self.ids.add_range(types.len()).collect();
+        let node = Node::SetOp(Box::new(SetOp { kind, all, columns: ids.clone(), inputs }));
+        Ok(Relation { plan: Subplan { node, columns: ids }, columns })
     }
 
     /// Casts a relation's columns to `types`.
-    pub(super) fn convert(&mut self, mut relation: Relation, types: &[SqlType]) -> Result<Plan> {
-        if relation.columns.iter().zip(types).all(|(c, ty)| c.ty == *ty) {
-            return Ok(relation.plan);
-        }
+    pub(super) fn convert(&mut self, mut relation: Relation, types: &[SqlType]) -> Result<Subplan> {
         infer_param_types(&mut self.params, &mut relation, types.iter().copied())?;
-        for (i, (column, ty)) in relation.columns.iter_mut().zip(types).enumerate() {
-            if column.ty == SqlType::Unknown && *ty == SqlType::Text {
-                column.ty =
-                    resolve_column_type(&mut self.params, &relation.plan, i, SqlType::Text)?;
-            }
-        }
-        let columns = std::mem::take(&mut relation.columns);
+        let Relation { plan, columns } = relation;
         let mut exprs = Vec::new();
-        for (i, (column, ty)) in columns.iter().zip(types).enumerate() {
-            if column.ty == SqlType::Unknown {
-                self.bind_column(&relation.plan, i, *ty)?;
+        for ((id, mut column), ty) in plan.columns.into_iter().zip(columns).zip(types) {
+            if column.ty == SqlType::Unknown && *ty == SqlType::Text {
+                column.ty = resolve_column_type(&mut self.params, &plan.node, id, SqlType::Text)?;
             }
-            let typed = Typed::new(Raw::Column(i), column.ty);
+            if column.ty == SqlType::Unknown {
+                self.bind_column(&plan.node, id, *ty)?;
+            }
             // Integer literals have 8 bytes, so `n + 1` in a recursive term is wider than `n`.
             let narrows = column.ty == SqlType::Int8 && *ty == SqlType::Int4;
             let context = if narrows { CastContext::Assignment } else { CastContext::Implicit };
-            exprs.push(self.coerce(typed, TypeSpec::plain(*ty), context)?);
+            exprs.push(self.coerce(
+                Typed::new(Raw::Column(id), column.ty),
+                TypeSpec::plain(*ty),
+                context,
+            )?);
         }
-        Ok(Plan::Project { input: Box::new(relation.plan), exprs: lower_all(exprs)? })
+        self.computed(plan.node, exprs)
     }
 
     /// Records the values of the untyped literals of an output column, for a stored query.
-    fn bind_column(&mut self, plan: &Plan, column: usize, ty: SqlType) -> Result<()> {
+    fn bind_column(&mut self, node: &Node, id: ColumnId, ty: SqlType) -> Result<()> {
         if self.bindings.is_none() || !has_session_input(ty) && ty.enum_type().is_none() {
             return Ok(());
         }
-        let constants = column_constants(plan, column).ok_or_else(|| {
+        let constant =
+            |e: &Expr| if let Expr::Const(value) = e { Some(value.clone()) } else { None };
+        let constants: Option<Vec<Datum>> =
+            column_values(node, id).and_then(|it| it.into_iter().map(constant).collect());
+        let constants = constants.ok_or_else(|| {
             SqlError::unsupported("grouping by an untyped literal in a stored set operation")
                 .with_hint(format!("Cast the literal to {ty}."))
         })?;
@@ -286,45 +275,38 @@ impl Analyzer<'_> {
     }
 
     /// Applies an ORDER BY that may only name output columns.
-    fn order_output(&mut self, relation: Relation, order_by: &[ast::OrderBy]) -> Result<Relation> {
-        if order_by.is_empty() {
-            return Ok(relation);
-        }
+    fn order_output(
+        &mut self,
+        mut relation: Relation,
+        order_by: &[ast::OrderBy],
+    ) -> Result<Relation> {
         let mut keys = Vec::new();
         for key in order_by {
-            let Some(at) = output_position(&key.expr, &relation.columns)? else {
+            let at = output_position(&key.expr, &relation.columns)?;
+            let Some(id) = at.and_then(|at| relation.plan.columns.get(at)) else {
                 return Err(SqlError::new(
                     SqlState::FEATURE_NOT_SUPPORTED,
                     "ORDER BY on the result of a set operation or VALUES must name an output column",
                 )
                 .with_position(key.expr.pos().0));
             };
-            keys.push(self.sort_key(key, Expr::Column(at)));
+            keys.push(self.sort_key(key, Expr::Column(*id)));
         }
-        let plan = Plan::Sort { input: Box::new(relation.plan), keys };
-        Ok(Relation { plan, columns: relation.columns })
+        relation.plan.node = relation.plan.node.then(Op::Sort(keys));
+        Ok(relation)
     }
 
-    fn limit(
+    pub(super) fn limit(
         &mut self,
-        relation: Relation,
         limit: Option<&ast::Expr>,
         offset: Option<&ast::Expr>,
-    ) -> Result<Relation> {
-        if limit.is_none() && offset.is_none() {
-            return Ok(relation);
-        }
-        let limit = limit.map(|e| self.row_count(e, "LIMIT")).transpose()?;
-        let offset = offset.map(|e| self.row_count(e, "OFFSET")).transpose()?;
-        let mut input = relation.plan;
-        if let (Some(limit), None) = (&limit, &offset) {
-            push_limit(&mut input, limit);
-        }
-        let plan = Plan::Limit { input: Box::new(input), limit, offset };
-        Ok(Relation { plan, columns: relation.columns })
+    ) -> Result<Op> {
+        let limit = limit.map(|e| self.row_count(e, "LIMIT")).transpose()?.map(Box::new);
+        let offset = offset.map(|e| self.row_count(e, "OFFSET")).transpose()?.map(Box::new);
+        Ok(Op::Limit { limit, offset })
     }
 
-    pub(super) fn row_count(&mut self, e: &ast::Expr, clause: &'static str) -> Result<Expr> {
+    fn row_count(&mut self, e: &ast::Expr, clause: &'static str) -> Result<Expr> {
         let typed = self.expr(&mut Scope::default(), e, Clause::Plain(clause))?;
         let ty = typed.ty();
         let expr = self
@@ -338,18 +320,6 @@ impl Analyzer<'_> {
                 _ => error,
             })?;
         self.lower_uncorrelated(expr, clause)
-    }
-}
-
-/// Pushes a limit into a scan, if no operator in between drops or reorders rows.
-pub(super) fn push_limit(plan: &mut Plan, limit: &Expr) {
-    match plan {
-        Plan::Project { input, .. } | Plan::Barrier(input) => push_limit(input, limit),
-        // A locking scan with a filter stops by itself once it has locked enough.
-        Plan::Scan(scan) if scan.filter.is_none() || scan.lock.is_some() => {
-            scan.limit = Some(limit.clone());
-        }
-        _ => {}
     }
 }
 

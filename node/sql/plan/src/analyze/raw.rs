@@ -14,7 +14,8 @@ use crdb_sql_expr::func::agg::AggKind;
 use crdb_sql_expr::{AggCall, Expr, SortKey, SrfKind, srf_not_allowed};
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
-use crate::physical::{BlockingFn, Frame, Plan, SubqueryKind, Window, WindowFunction};
+use crate::logical::{ColumnId, Subplan};
+use crate::physical::{BlockingFn, Frame, SubqueryKind, Window, WindowFunction};
 
 pub(crate) type Raw = Expr<Unplanned>;
 
@@ -87,11 +88,11 @@ fn split_sort_keys(operands: &mut Vec<Expr>, order: Vec<(bool, bool)>) -> Vec<So
 #[derive(Clone, Debug)]
 pub(crate) struct Subquery {
     pub(super) kind: SubqueryKind,
-    pub(super) plan: Arc<Plan>,
+    pub(super) plan: Arc<Subplan>,
     /// Whether the subquery runs for each row, usually because it reads an outer query.
     pub(super) correlated: bool,
     /// The columns that the subquery reads from the nearest outer query.
-    pub(super) outer_columns: Vec<usize>,
+    pub(super) outer_columns: Vec<ColumnId>,
     /// Whether it calls a function with side effects.
     pub(super) has_effects: bool,
 }
@@ -132,6 +133,40 @@ pub(super) fn has_srf(e: &Raw) -> bool {
     e.has(|it| matches!(it, Unplanned::Set(_)))
 }
 
+pub(super) fn has_effects(e: &Raw) -> bool {
+    e.any(&mut |part| match part {
+        Raw::Call(function, _) => function.0.has_effects,
+        Raw::Unplanned(Unplanned::Call(_), _) => true,
+        Raw::Unplanned(Unplanned::Subquery(sub), _) => sub.has_effects,
+        _ => false,
+    })
+}
+
+/// Whether a copy of an expression could have another value, or would repeat a subquery.
+pub(super) fn must_run_once(e: &Raw) -> bool {
+    e.is_volatile() || needs_apply(e) || has_effects(e) || has_srf(e)
+}
+
+/// The operands that an expression reads several times, but evaluates once.
+#[derive(Default)]
+pub(super) struct SharedOperands(Vec<Raw>);
+
+impl SharedOperands {
+    /// Returns an expression for the operand that may be copied.
+    pub(super) fn add(&mut self, operand: Typed) -> Typed {
+        if !must_run_once(&operand.expr) {
+            return operand;
+        }
+        self.0.push(operand.expr);
+        Typed { expr: Raw::Bound(self.0.len() - 1), spec: operand.spec }
+    }
+
+    /// Completes the expression that reads the operands.
+    pub(super) fn around(self, body: Raw) -> Raw {
+        if self.0.is_empty() { body } else { Raw::Let { values: self.0, body: Box::new(body) } }
+    }
+}
+
 /// Whether a subexpression must run once per row, in an Apply operator.
 pub(super) fn needs_apply(e: &Raw) -> bool {
     e.has(|it| match it {
@@ -146,7 +181,10 @@ pub(super) fn lower(raw: Raw) -> Result<Expr> {
     Ok(match raw {
         Raw::Const(value) => Expr::Const(value),
         Raw::Column(at) => Expr::Column(at),
-        Raw::Outer { level, column } => Expr::Outer { level, column },
+        // An id is unique in the statement, so it needs no level.
+        Raw::Outer { column, .. } => Expr::Column(column),
+        Raw::Bound(at) => Expr::Bound(at),
+        Raw::Let { values, body } => Expr::Let { values: lower_all(values)?, body: one(body)? },
         Raw::Param(at) => Expr::Param(at),
         Raw::Slot(at) => Expr::Slot(at),
         Raw::Binary(op, l, r) => Expr::Binary(op, one(l)?, one(r)?),
@@ -204,4 +242,8 @@ fn misplaced_error(part: &Unplanned) -> SqlError {
         }
         Unplanned::Subquery(_) => SqlError::unsupported("a subquery in this clause"),
     }
+}
+
+pub(super) fn boolean(expr: Raw) -> Typed {
+    Typed::new(expr, SqlType::Bool)
 }

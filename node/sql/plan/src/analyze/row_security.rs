@@ -2,7 +2,7 @@
 //! those that it writes.
 //!
 //! Invariant: no expression of the statement is evaluated on a hidden row, unless it can neither
-//! fail nor have an effect. A scan tests its policy first, and a [`Plan::Barrier`] keeps other
+//! fail nor have an effect. A scan tests its policy first, and a security barrier keeps other
 //! conditions above a policy that needs operators of its own.
 
 use std::sync::Arc;
@@ -15,7 +15,9 @@ use crdb_value::{Datum, Result, SqlError, SqlState};
 use super::Analyzer;
 use super::raw::{Raw, lower, needs_apply};
 use super::scope::{Clause, Place, Scope, rename_scope, table_scope};
-use crate::physical::{Plan, PolicyCheck, use_columns};
+use crate::logical::{ColumnId, Node, Op, TableScan};
+use crate::optimize::bind_to;
+use crate::physical::PolicyCheck;
 
 /// The condition of a policy that counts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -58,9 +60,12 @@ impl Visitor for Subqueries {
     }
 }
 
+/// The row that a policy tests: its table, and the id of its first column.
+type PolicyRow<'a> = (&'a Arc<TableDesc>, ColumnId);
+
 /// Returns the scope in which the conditions of a table's policies are analyzed.
-fn policy_scope(table: &Arc<TableDesc>) -> Scope {
-    let mut scope = table_scope(table, &Place::default());
+fn policy_scope((table, first): PolicyRow<'_>) -> Scope {
+    let mut scope = table_scope(table, &Place::default(), first..);
     rename_scope(&mut scope, Some(&ast::Ident::synthetic(POLICY_ROW)));
     // The stored references have a qualifier, and a new column must not capture another name.
     scope.columns.iter_mut().for_each(|it| it.merged = true);
@@ -81,7 +86,8 @@ impl Analyzer<'_> {
     }
 
     /// Analyzes the condition of a policy over the row of its table.
-    fn policy_condition(&mut self, table: &Arc<TableDesc>, stored: &ViewDesc) -> Result<Raw> {
+    fn policy_condition(&mut self, row: PolicyRow<'_>, stored: &ViewDesc) -> Result<Raw> {
+        let (table, _) = row;
         let mut e = self.snapshot.policy_expr(table, stored)?;
         let mut subqueries = Subqueries(false);
         e.visit(&mut subqueries);
@@ -92,7 +98,7 @@ impl Analyzer<'_> {
         }
         let run_as = if self.run_as == RunAs::User { RunAs::Invoker } else { self.run_as };
         self.expand(table.id, stored, run_as, |inner| {
-            inner.condition(&mut policy_scope(table), &e, Clause::Plain("policies"), "POLICY")
+            inner.condition(&mut policy_scope(row), &e, Clause::Plain("policies"), "POLICY")
         })
     }
 
@@ -100,7 +106,7 @@ impl Analyzer<'_> {
     /// that of each restrictive one, which comes with its name.
     fn policy_conditions(
         &mut self,
-        table: &Arc<TableDesc>,
+        row: PolicyRow<'_>,
         policies: &[&Policy],
         used: PolicyUse,
     ) -> Result<Vec<(Option<String>, Raw)>> {
@@ -110,7 +116,7 @@ impl Analyzer<'_> {
         };
         let mut any = None;
         for (_, stored) in of_kind(false) {
-            let condition = self.policy_condition(table, stored)?;
+            let condition = self.policy_condition(row, stored)?;
             any = Some(match any {
                 Some(earlier) => Raw::Or(Box::new(earlier), Box::new(condition)),
                 None => condition,
@@ -119,32 +125,28 @@ impl Analyzer<'_> {
         let Some(any) = any else { return Ok(vec![(None, Raw::Const(Datum::Bool(false)))]) };
         let mut conditions = vec![(None, any)];
         for (name, stored) in of_kind(true) {
-            conditions.push((Some(name.clone()), self.policy_condition(table, stored)?));
+            conditions.push((Some(name.clone()), self.policy_condition(row, stored)?));
         }
         Ok(conditions)
     }
 
     /// Restricts a new scan to the rows that the policies allow for all of `uses`.
-    pub(super) fn secure_scan(&mut self, plan: &mut Plan, uses: &[PolicyUse]) -> Result<()> {
-        let Plan::Scan(scan) = plan else {
-            return Err(SqlError::internal("a policy needs a scan"));
-        };
-        let table = Arc::clone(&scan.table);
-        let Some(policies) = self.applied_policies(&table) else { return Ok(()) };
+    pub(super) fn secure_scan(&mut self, mut scan: TableScan, uses: &[PolicyUse]) -> Result<Node> {
+        let table = Arc::clone(&scan.source.table);
+        let policies = if uses.is_empty() { None } else { self.applied_policies(&table) };
+        let Some(policies) = policies else { return Ok(Node::Scan(Box::new(scan))) };
         let mut parts = Vec::new();
         for used in uses {
-            let conditions = self.policy_conditions(&table, &policies, *used)?;
+            let conditions = self.policy_conditions((&table, scan.first), &policies, *used)?;
             conditions.into_iter().for_each(|(_, condition)| condition.conjuncts(&mut parts));
         }
         let (late, early): (Vec<Raw>, Vec<Raw>) = parts.into_iter().partition(needs_apply);
-        scan.restrict(self.lower_all_uncorrelated(early, "policies")?);
-        if let Some(late) = Raw::all_of(late) {
-            let width = table.columns.len();
-            use_columns(plan, &vec![true; width]);
-            let input = std::mem::replace(plan, Plan::one_row());
-            *plan = Plan::Barrier(Box::new(self.filter_plan(input, width, late)?));
+        scan.policy = Some(self.lower_all_uncorrelated(early, "policies")?);
+        let plan = Node::Scan(Box::new(scan));
+        match Raw::all_of(late) {
+            Some(late) => Ok(self.filter(plan, late)?.then(Op::Barrier)),
+            None => Ok(plan),
         }
-        Ok(())
     }
 
     /// Plans the checks of a row that a statement writes, or that it finds in conflict.
@@ -155,12 +157,18 @@ impl Analyzer<'_> {
     ) -> Result<Vec<PolicyCheck>> {
         let Some(policies) = self.applied_policies(table) else { return Ok(Vec::new()) };
         let mut checks = Vec::new();
+        let ids = self.ids.add_range(table.columns.len());
         for used in uses {
-            for (name, mut condition) in self.policy_conditions(table, &policies, *used)? {
-                let mut subqueries = Vec::new();
-                let width = table.columns.len();
-                self.extract_subqueries(&mut condition, width, &mut subqueries)?;
-                checks.push(PolicyCheck { name, subqueries, condition: lower(condition)? });
+            for (name, mut condition) in
+                self.policy_conditions((table, ids.start), &policies, *used)?
+            {
+                let mut layout = ids.clone().collect();
+                let subqueries = self.row_items([&mut condition], &mut layout)?;
+                checks.push(PolicyCheck {
+                    name,
+                    subqueries,
+                    condition: bind_to(lower(condition)?, &layout)?,
+                });
             }
         }
         // A subquery that runs for each row must not see the rows before it.
@@ -182,8 +190,9 @@ impl Analyzer<'_> {
         table: &Arc<TableDesc>,
         stored: &ViewDesc,
     ) -> Result<()> {
-        let mut condition = self.policy_condition(table, stored)?;
-        self.extract_subqueries(&mut condition, table.columns.len(), &mut Vec::new())?;
+        let first = self.ids.add_range(table.columns.len()).start;
+        let mut condition = self.policy_condition((table, first), stored)?;
+        self.extract_items([&mut condition])?;
         lower(condition).map(drop)
     }
 }

@@ -15,6 +15,7 @@ use super::Analyzer;
 use super::context::AnalysisContext;
 use super::index::parse_stored;
 use super::mutability::is_mutable;
+use crate::optimize::plan_probe;
 use crate::physical::{
     AlterationRules, ForeignKeyPlan, IndexWriter, KeyLookup, KeyProbe, Padding, Reference, RowLock,
     TableRules, WriteRules,
@@ -368,7 +369,8 @@ impl Analyzer<'_> {
         scan.lock = lock;
         scan.needed.fill(lock.is_some());
         let left = padding.iter().zip(&values).map(|(it, e)| it.stripped(e.clone())).collect();
-        scan.filter_by_values(&values, Expr::InSlot { left, slot: 0, op: CmpOp::Eq, all: false });
+        let scan =
+            plan_probe(scan, &values, Expr::InSlot { left, slot: 0, op: CmpOp::Eq, all: false });
         Ok(KeyProbe { lookup: KeyLookup::new(&scan, values.iter()), columns, padding, scan })
     }
 }

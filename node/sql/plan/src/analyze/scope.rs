@@ -7,12 +7,15 @@ use crdb_sql_catalog::TableDesc;
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, TypeSpec};
 
-use super::raw::Raw;
-use crate::physical::{Column, Plan};
+use super::raw::{Raw, Subquery};
+use crate::logical::{ColumnId, Subplan};
+use crate::physical::Column;
 
 /// A column that expressions can reference.
 #[derive(Clone, Debug)]
 pub(crate) struct ScopeColumn {
+    /// The column's id. A column of USING may have that of the column which it stands for.
+    pub(super) id: ColumnId,
     /// The name or alias of the column's table, if it has one.
     pub(super) table: Option<String>,
     /// The database and schema of the table, for qualified references.
@@ -34,8 +37,9 @@ pub(crate) struct ScopeColumn {
 }
 
 impl ScopeColumn {
-    pub(super) fn new(table: Option<String>, name: String, spec: TypeSpec) -> Self {
+    pub(super) fn new(id: ColumnId, table: Option<String>, name: String, spec: TypeSpec) -> Self {
         Self {
+            id,
             table,
             schema: None,
             name,
@@ -55,7 +59,9 @@ impl ScopeColumn {
 pub(crate) struct Scope {
     pub(super) columns: Vec<ScopeColumn>,
     /// The aggregates over this scope that appear in subqueries, which read them as extra columns.
-    pub(super) aggregates: Vec<Raw>,
+    pub(super) aggregates: Vec<(ColumnId, Raw)>,
+    /// With a GROUP BY, the subqueries so far by their text, so that repeated ones are equal.
+    pub(super) subqueries: Option<HashMap<String, Subquery>>,
     /// The windows of the query's WINDOW clause, each merged with its base.
     pub(super) windows: HashMap<String, ast::WindowSpec>,
 }
@@ -64,6 +70,15 @@ impl Scope {
     pub(super) fn of(columns: Vec<ScopeColumn>) -> Self {
         Self { columns, ..Self::default() }
     }
+
+    pub(super) fn ids(&self) -> Vec<ColumnId> {
+        self.columns.iter().map(|it| it.id).collect()
+    }
+
+    /// Returns the position and the description of a column, preferably as that of a table.
+    pub(super) fn column(&self, id: ColumnId) -> Option<(usize, &ScopeColumn)> {
+        self.columns.iter().enumerate().rfind(|(_, it)| it.id == id)
+    }
 }
 
 /// An outer query of the subquery that is being analyzed.
@@ -71,8 +86,6 @@ pub(super) struct OuterQuery {
     pub(super) scope: Scope,
     /// Whether the subquery reads this query or one further out.
     pub(super) correlated: bool,
-    /// The columns of `scope` that the subquery reads.
-    pub(super) columns: Vec<usize>,
     /// The clause that contains the subquery.
     pub(super) clause: Clause,
 }
@@ -80,7 +93,8 @@ pub(super) struct OuterQuery {
 /// An analyzed query: its plan and output columns.
 #[derive(Clone, Debug)]
 pub(crate) struct Relation {
-    pub(crate) plan: Plan,
+    /// The plan. Its result columns have distinct ids.
+    pub(crate) plan: Subplan,
     pub(crate) columns: Vec<Column>,
 }
 
@@ -99,6 +113,8 @@ pub(super) enum Cte {
         relation: Relation,
         /// The number of outer queries at the CTE's definition, if it is correlated.
         reads_at: Option<usize>,
+        /// The number of its shared query, if that has to run again whenever its own query does.
+        scoped: Option<usize>,
     },
     /// A write without RETURNING, which cannot be read.
     NoRows,
@@ -198,22 +214,32 @@ pub(super) struct Place {
     pub(super) schema: String,
 }
 
-/// Returns the scope of a table's columns. Those that are not public have no name.
-pub(super) fn table_scope(table: &Arc<TableDesc>, place: &Place) -> Scope {
-    let mut scope = scope_of(table, place);
+/// Returns the scope of a table's columns, with these ids. Those that are not public have no name.
+pub(super) fn table_scope(
+    table: &Arc<TableDesc>,
+    place: &Place,
+    ids: impl IntoIterator<Item = ColumnId>,
+) -> Scope {
+    let mut scope = scope_of(table, place, ids);
     let columns = scope.columns.iter_mut().zip(&table.columns);
     columns.filter(|(_, it)| !it.is_public()).for_each(|(it, _)| it.name.clear());
     scope
 }
 
 /// Returns the scope for the expressions in a table's descriptor, which can name every column.
+/// Their ids are their positions.
 pub(super) fn stored_scope(table: &Arc<TableDesc>) -> Scope {
-    scope_of(table, &Place::default())
+    scope_of(table, &Place::default(), 0..)
 }
 
-fn scope_of(table: &Arc<TableDesc>, place: &Place) -> Scope {
-    let columns = table.columns.iter().enumerate().map(|(i, column)| {
-        let mut c = ScopeColumn::new(Some(table.name.clone()), column.name.clone(), column.spec);
+fn scope_of(
+    table: &Arc<TableDesc>,
+    place: &Place,
+    ids: impl IntoIterator<Item = ColumnId>,
+) -> Scope {
+    let columns = table.columns.iter().enumerate().zip(ids).map(|((i, column), id)| {
+        let mut c =
+            ScopeColumn::new(id, Some(table.name.clone()), column.name.clone(), column.spec);
         c.schema = Some((place.database.clone(), place.schema.clone()));
         c.hidden = column.hidden;
         c.origin = Some((Arc::clone(table), i));

@@ -13,7 +13,8 @@ use super::names::{column_id, user_table};
 use super::raw::Raw;
 use super::scope::Relation;
 use super::types::type_spec;
-use crate::physical::{ApplyItem, ApplyKind, BlockingFn, Column, Plan};
+use crate::logical::{ColumnIds, Item, ItemKind, Node, Op, Subplan};
+use crate::physical::{BlockingFn, Column};
 
 impl Analyzer<'_> {
     /// Replaces a constant name of a sequence with its OID, and records the use and the need.
@@ -57,17 +58,22 @@ impl Analyzer<'_> {
 }
 
 /// Plans a sequence as a table with one row.
-pub(super) fn sequence_relation(sequence: &SequenceDesc) -> Relation {
+pub(super) fn sequence_relation(sequence: &SequenceDesc, ids: &mut ColumnIds) -> Relation {
     let int = |value| Box::new(Expr::Const(Datum::Int(value)));
     let operands = vec![Expr::Const(Datum::Oid(sequence.oid()))];
-    let item = ApplyItem { kind: ApplyKind::Call(BlockingFn::SequenceState), operands, when: None };
-    let part = |at| Expr::Subscript(Box::new(Expr::Column(0)), int(at));
+    let column = ids.add();
+    let item =
+        Item { column, kind: ItemKind::Call(BlockingFn::SequenceState), operands, when: None };
+    let part = |at| Expr::Subscript(Box::new(Expr::Column(column)), int(at));
     let exprs = vec![part(1), *int(0), Expr::Compare(CmpOp::Eq, Box::new(part(2)), int(1))];
-    let input = Box::new(Plan::Apply { input: Box::new(Plan::one_row()), items: vec![item] });
+    let ids = ids.add_range(exprs.len());
+    let node = Node::default()
+        .then(Op::Apply(vec![item]))
+        .then(Op::Compute(ids.clone().zip(exprs).collect()));
     let columns =
         [("last_value", SqlType::Int8), ("log_cnt", SqlType::Int8), ("is_called", SqlType::Bool)];
     Relation {
-        plan: Plan::Project { input, exprs },
+        plan: Subplan { node, columns: ids.collect() },
         columns: columns.map(|(name, ty)| Column::new(name, ty)).into(),
     }
 }

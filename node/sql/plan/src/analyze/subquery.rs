@@ -1,7 +1,4 @@
-//! Analysis and planning of subqueries in expressions.
-//!
-//! An uncorrelated subquery runs once, before the main query, and its result is kept in a *slot*. A
-//! correlated subquery runs for each row, in an Apply operator.
+//! Analysis of subqueries in expressions.
 
 use std::sync::Arc;
 
@@ -11,30 +8,34 @@ use crdb_sqlfront::ast;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::effects::{defer_guarded_subqueries, has_effects, sets_variable};
-use super::expr::{boolean, comparison};
-use super::raw::{Raw, Subquery, Typed, Unplanned, lower, lower_all, needs_apply};
+use super::expr::comparison;
+use super::raw::{Raw, Subquery, Typed, Unplanned, boolean};
 use super::scope::{Clause, OuterQuery, Relation, Scope};
-use crate::physical::{
-    ApplyItem, ApplyKind, Column, Plan, SlotKind, SlotPlan, SubqueryKind, is_volatile,
-};
+use crate::logical::{ColumnId, Node, Op, Subplan};
+use crate::physical::{Column, SubqueryKind};
 
 /// An analyzed subquery, with its references to outer queries.
 struct AnalyzedSubquery {
     relation: Relation,
     correlated: bool,
-    outer_columns: Vec<usize>,
-    /// For a subquery with side effects, an unused number of a [`Plan::Shared`].
-    effects_number: Option<usize>,
+    outer_columns: Vec<ColumnId>,
+    has_effects: bool,
 }
 
-/// The Apply operator that gets the subqueries and blocking calls of an expression.
-#[derive(Clone, Copy)]
-struct ApplySite {
-    /// The number of its input columns.
-    width: usize,
-    /// Whether the operands of AND and OR can be evaluated again, as guards.
-    guards_operands: bool,
+/// Removes what cannot change whether a query has a row, and limits it to one.
+fn for_existence(mut node: Node) -> Subplan {
+    let keeps_one = |limit: &Expr| matches!(limit, Expr::Const(Datum::Int(1..)));
+    loop {
+        node = match node {
+            Node::Unary(Op::Compute(_) | Op::Apply(_) | Op::Sort(_) | Op::Distinct(_), input) => {
+                *input
+            }
+            Node::Unary(Op::Limit { limit: Some(it), offset: None }, input) if keeps_one(&it) => {
+                *input
+            }
+            node => return Subplan { node: node.limited(1), columns: Vec::new() },
+        };
+    }
 }
 
 impl Analyzer<'_> {
@@ -47,7 +48,6 @@ impl Analyzer<'_> {
         self.outer_queries.push(OuterQuery {
             scope: std::mem::take(scope),
             correlated: false,
-            columns: Vec::new(),
             clause: if self.in_aggregate { Clause::Plain("aggregate functions") } else { clause },
         });
         let in_aggregate = std::mem::take(&mut self.in_aggregate);
@@ -62,34 +62,70 @@ impl Analyzer<'_> {
         *scope = frame.scope;
         let mut relation = result?;
         super::query::resolve_unknown_types(&mut self.params, &mut relation)?;
-        let effects_number = (self.effects > effects).then(|| {
-            self.shared += 1;
-            self.shared
-        });
+        let read =
+            if frame.correlated { relation.plan.node.outer_columns() } else { Default::default() };
+        let own =
+            scope.columns.iter().map(|it| it.id).chain(scope.aggregates.iter().map(|(id, _)| *id));
+        let outer_columns = own.filter(|id| read.contains(id)).collect();
         Ok(AnalyzedSubquery {
             relation,
             correlated: frame.correlated,
-            outer_columns: frame.columns,
-            effects_number,
+            outer_columns,
+            has_effects: self.effects > effects,
         })
     }
 
+    fn wrap(&mut self, nested: AnalyzedSubquery, kind: SubqueryKind, operands: Vec<Raw>) -> Raw {
+        let AnalyzedSubquery {
+            relation: Relation { mut plan, .. },
+            correlated,
+            outer_columns,
+            has_effects,
+        } = nested;
+        if matches!(kind, SubqueryKind::Exists) {
+            plan = for_existence(plan.node);
+        }
+        // All copies of the expression share one run, also if some are deferred. The other kinds
+        // are never deferred, since they would collect their rows again for each outer row.
+        if has_effects && !correlated && matches!(kind, SubqueryKind::Scalar | SubqueryKind::Exists)
+        {
+            plan = self.share(plan, true, false).1;
+        }
+        let subquery =
+            Subquery { kind, plan: Arc::new(plan), correlated, outer_columns, has_effects };
+        Raw::Unplanned(Unplanned::Subquery(Box::new(subquery)), operands)
+    }
+
+    /// Analyzes an expression with a subquery. Under a GROUP BY, the same text gives the same one.
     pub(super) fn subquery_expr(
         &mut self,
         scope: &mut Scope,
         e: &ast::Expr,
         clause: Clause,
     ) -> Result<Typed> {
+        let mut typed = self.new_subquery(scope, e, clause)?;
+        let test = if let Raw::Not(test) = &mut typed.expr { &mut **test } else { &mut typed.expr };
+        if let (Some(known), Raw::Unplanned(Unplanned::Subquery(sub), _)) =
+            (&mut scope.subqueries, test)
+            && sub.correlated
+            && !sub.plan.node.is_volatile()
+        {
+            **sub = known.entry(e.to_string()).or_insert_with(|| (**sub).clone()).clone();
+        }
+        Ok(typed)
+    }
+
+    fn new_subquery(&mut self, scope: &mut Scope, e: &ast::Expr, clause: Clause) -> Result<Typed> {
         match e {
             ast::Expr::Exists { query, negated, .. } => {
                 let nested = self.nested(scope, query, clause)?;
-                let exists = wrap(nested, SubqueryKind::Exists, Vec::new());
+                let exists = self.wrap(nested, SubqueryKind::Exists, Vec::new());
                 Ok(boolean(if *negated { Raw::Not(Box::new(exists)) } else { exists }))
             }
             ast::Expr::Subquery(query, pos) => {
                 let nested = self.nested(scope, query, clause)?;
                 let column = single_column(&nested, *pos)?;
-                Ok(Typed::new(wrap(nested, SubqueryKind::Scalar, Vec::new()), column))
+                Ok(Typed::new(self.wrap(nested, SubqueryKind::Scalar, Vec::new()), column))
             }
             ast::Expr::ArraySubquery(query, pos) => {
                 let nested = self.nested(scope, query, clause)?;
@@ -97,7 +133,7 @@ impl Analyzer<'_> {
                 let array = elem.array_of().ok_or_else(|| {
                     SqlError::unsupported("multi-dimensional arrays").with_position(pos.0)
                 })?;
-                Ok(Typed::new(wrap(nested, SubqueryKind::Array(elem), Vec::new()), array))
+                Ok(Typed::new(self.wrap(nested, SubqueryKind::Array(elem), Vec::new()), array))
             }
             ast::Expr::InSubquery { expr, query, negated, pos } => {
                 let test = self.quantified(scope, expr, CmpOp::Eq, query, false, *pos, clause)?;
@@ -108,24 +144,23 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Analyzes a subquery that returns at most one row, and returns an expression for each column.
+    /// Analyzes a subquery that returns at most one row, as a record.
     pub(super) fn row_subquery(
         &mut self,
         scope: &mut Scope,
         query: &ast::Query,
         clause: Clause,
-    ) -> Result<Vec<Typed>> {
+    ) -> Result<Typed> {
         let mut nested = self.nested(scope, query, clause)?;
-        let field = |(at, column): (usize, &Column)| {
+        let field = |(id, column): (&ColumnId, &Column)| {
             let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
-            (column.name.clone(), Typed { expr: Raw::Column(at), spec })
+            (column.name.clone(), Typed { expr: Raw::Column(*id), spec })
         };
+        let Relation { plan, columns } = &nested.relation;
         let Typed { expr, spec } =
-            self.record(nested.relation.columns.iter().enumerate().map(field).collect())?;
-        let input = Box::new(nested.relation.plan);
-        nested.relation.plan = Plan::Project { input, exprs: vec![lower(expr)?] };
-        let row = Typed { expr: wrap(nested, SubqueryKind::Scalar, Vec::new()), spec };
-        Ok(self.fields(row)?.into_iter().map(|(_, field)| field).collect())
+            self.record(plan.columns.iter().zip(columns).map(field).collect())?;
+        nested.relation.plan = self.computed(nested.relation.plan.node, vec![expr])?;
+        Ok(Typed { expr: self.wrap(nested, SubqueryKind::Scalar, Vec::new()), spec })
     }
 
     fn quantified_expr(
@@ -233,211 +268,16 @@ impl Analyzer<'_> {
         }
         let mut left_exprs = Vec::new();
         let mut casts = Vec::new();
-        for (i, (l, column)) in left.into_iter().zip(&nested.relation.columns).enumerate() {
-            let right = Typed::new(Raw::Column(i), column.ty);
+        let Relation { plan, columns } = &nested.relation;
+        for (l, (id, column)) in left.into_iter().zip(plan.columns.iter().zip(columns)) {
+            let right = Typed::new(Raw::Column(*id), column.ty);
             let (l, r) = self.coerce_for_comparison(l, right, op.as_str(), pos)?;
             left_exprs.push(l);
             casts.push(r);
         }
-        let plain = casts.iter().enumerate().all(|(i, e)| *e == Raw::Column(i));
-        if !plain {
-            let input = Box::new(nested.relation.plan);
-            nested.relation.plan = Plan::Project { input, exprs: lower_all(casts)? };
-        }
-        Ok(wrap(nested, SubqueryKind::Quantified { op, all }, left_exprs))
+        nested.relation.plan = self.computed(nested.relation.plan.node, casts)?;
+        Ok(self.wrap(nested, SubqueryKind::Quantified { op, all }, left_exprs))
     }
-
-    /// Plans the subqueries of `exprs`, which read the `width` columns of `plan`. Returns a plan
-    /// that appends the correlated results to each row, and the number of appended columns.
-    pub(super) fn plan_subqueries(
-        &mut self,
-        plan: Plan,
-        width: usize,
-        exprs: &mut [&mut Raw],
-    ) -> Result<(Plan, usize)> {
-        let (mut items, mut has_set) = (Vec::new(), false);
-        for e in exprs.iter_mut() {
-            let site = ApplySite { width, guards_operands: !has_set && !is_volatile(e) };
-            self.extract(e, site, None, &mut items)?;
-            has_set |= sets_variable(e);
-        }
-        let grown = items.len();
-        if grown == 0 {
-            return Ok((plan, 0));
-        }
-        Ok((Plan::Apply { input: Box::new(plan), items }, grown))
-    }
-
-    /// Plans an expression of a clause that cannot run correlated subqueries.
-    pub(super) fn lower_uncorrelated(&mut self, mut e: Raw, clause: &str) -> Result<Expr> {
-        if e.has(|it| matches!(it, Unplanned::Call(_))) {
-            return lower(e);
-        }
-        if needs_apply(&e) {
-            return Err(SqlError::unsupported(format!("a correlated subquery in {clause}")));
-        }
-        self.extract_subqueries(&mut e, 0, &mut Vec::new())?;
-        lower(e)
-    }
-
-    /// Plans a row of a VALUES list. Outside a subquery it is computed once, so an item that calls
-    /// a blocking function can be a slot.
-    pub(super) fn lower_values(&mut self, mut row: Vec<Raw>) -> Result<Vec<Expr>> {
-        if self.outer_queries.is_empty() && self.effects > 0 {
-            defer_guarded_subqueries(&mut row)?;
-        }
-        let lower_item = |mut e: Raw| {
-            if !self.outer_queries.is_empty() || !needs_apply(&e) {
-                return self.lower_uncorrelated(e, "VALUES");
-            }
-            let (input, _) = self.plan_subqueries(Plan::one_row(), 0, &mut [&mut e])?;
-            let plan = Arc::new(Plan::Project { input: Box::new(input), exprs: vec![lower(e)?] });
-            self.slots.push(SlotPlan { kind: SlotKind::Scalar, plan });
-            Ok(Expr::Slot(self.taken_slots + self.slots.len() - 1))
-        };
-        row.into_iter().map(lower_item).collect()
-    }
-
-    pub(super) fn lower_all_uncorrelated(
-        &mut self,
-        list: Vec<Raw>,
-        clause: &str,
-    ) -> Result<Vec<Expr>> {
-        list.into_iter().map(|e| self.lower_uncorrelated(e, clause)).collect()
-    }
-
-    /// Replaces the subqueries of an expression with slots or Apply items.
-    pub(super) fn extract_subqueries(
-        &mut self,
-        e: &mut Raw,
-        width: usize,
-        items: &mut Vec<ApplyItem>,
-    ) -> Result<()> {
-        let guards_operands = self.effects > 0 && !is_volatile(e);
-        self.extract(e, ApplySite { width, guards_operands }, None, items)
-    }
-
-    /// Like [`Self::extract_subqueries`]. The items run only if `when` is true, which preserves the
-    /// short-circuiting of CASE, COALESCE, AND and OR.
-    fn extract(
-        &mut self,
-        e: &mut Raw,
-        site: ApplySite,
-        when: Option<&Raw>,
-        items: &mut Vec<ApplyItem>,
-    ) -> Result<()> {
-        if !e.has(|_| true) {
-            return Ok(());
-        }
-        crdb_value::stack::maybe_grow(|| self.extract_from_children(e, site, when, items))
-    }
-
-    fn extract_from_children(
-        &mut self,
-        e: &mut Raw,
-        site: ApplySite,
-        when: Option<&Raw>,
-        items: &mut Vec<ApplyItem>,
-    ) -> Result<()> {
-        let mut so_far = when.cloned();
-        let is_or = matches!(e, Raw::Or(..));
-        match e {
-            Raw::And(left, right) | Raw::Or(left, right)
-                if site.guards_operands && has_effects(right) =>
-            {
-                self.extract(left, site, when, items)?;
-                if !left.has(|_| true) {
-                    let decides = Raw::IsBool { expr: left.clone(), value: is_or, negated: false };
-                    so_far = add_guard(so_far, &decides, false);
-                }
-                return self.extract(right, site, so_far.as_ref(), items);
-            }
-            Raw::Case { branches, otherwise } => {
-                for (condition, then) in branches {
-                    self.extract(condition, site, so_far.as_ref(), items)?;
-                    let here = add_guard(so_far.clone(), condition, true);
-                    self.extract(then, site, here.as_ref(), items)?;
-                    so_far = add_guard(so_far, condition, false);
-                }
-                return self.extract(otherwise, site, so_far.as_ref(), items);
-            }
-            Raw::Coalesce(list) => {
-                for item in list {
-                    self.extract(item, site, so_far.as_ref(), items)?;
-                    let missing = Raw::IsNull(Box::new(item.clone()), false);
-                    so_far = add_guard(so_far, &missing, true);
-                }
-                return Ok(());
-            }
-            _ => e.each_child_mut(&mut |part| self.extract(part, site, when, items))?,
-        }
-        let Raw::Unplanned(part, operands) = e else { return Ok(()) };
-        let kind = match part {
-            Unplanned::Subquery(sub) if sub.correlated => {
-                ApplyKind::Subquery(sub.kind, Arc::clone(&sub.plan))
-            }
-            Unplanned::Subquery(sub) => {
-                *e = self.slot(sub, std::mem::take(operands));
-                return Ok(());
-            }
-            Unplanned::Call(function) => ApplyKind::Call(*function),
-            Unplanned::Set(_)
-            | Unplanned::Aggregate(_)
-            | Unplanned::Grouping
-            | Unplanned::Window(_) => return Ok(()),
-        };
-        let (operands, when) =
-            (lower_all(std::mem::take(operands))?, so_far.map(lower).transpose()?);
-        let item = ApplyItem { kind, operands, when };
-        if !items.last().is_some_and(|last| is_same_scalar(last, &item)) {
-            items.push(item);
-        }
-        *e = Raw::Column(site.width + items.len() - 1);
-        Ok(())
-    }
-
-    fn slot(&mut self, sub: &Subquery, left: Vec<Raw>) -> Raw {
-        let slot = self.taken_slots + self.slots.len();
-        // The fields of one row subquery share its single execution.
-        if matches!(sub.kind, SubqueryKind::Scalar)
-            && self.slots.last().is_some_and(|last| Arc::ptr_eq(&last.plan, &sub.plan))
-        {
-            return Raw::Slot(slot - 1);
-        }
-        let plan = Arc::clone(&sub.plan);
-        let (kind, expr) = match &sub.kind {
-            SubqueryKind::Scalar => (SlotKind::Scalar, Raw::Slot(slot)),
-            SubqueryKind::Exists => (SlotKind::Exists, Raw::Slot(slot)),
-            SubqueryKind::Array(elem) => (SlotKind::Array(*elem), Raw::Slot(slot)),
-            SubqueryKind::Quantified { op, all } => {
-                let expr = Raw::InSlot { left, slot, op: *op, all: *all };
-                (SlotKind::Rows, expr)
-            }
-        };
-        self.slots.push(SlotPlan { kind, plan });
-        expr
-    }
-}
-
-/// Whether `a` computes the scalar subquery of `b` for every row, as with a row subquery's fields.
-fn is_same_scalar(a: &ApplyItem, b: &ApplyItem) -> bool {
-    match (&a.kind, &b.kind, &a.when) {
-        (ApplyKind::Subquery(SubqueryKind::Scalar, a), ApplyKind::Subquery(_, b), None) => {
-            Arc::ptr_eq(a, b)
-        }
-        _ => false,
-    }
-}
-
-/// Adds `condition IS [NOT] TRUE` to a guard. A volatile condition is left out, because evaluating
-/// it again may give another result.
-fn add_guard(so_far: Option<Raw>, condition: &Raw, is_true: bool) -> Option<Raw> {
-    if is_volatile(condition) {
-        return so_far;
-    }
-    let expr = Box::new(condition.clone());
-    let test = Raw::IsBool { expr, value: true, negated: !is_true };
-    Raw::all_of(so_far.into_iter().chain([test]))
 }
 
 fn single_column(nested: &AnalyzedSubquery, pos: ast::Pos) -> Result<SqlType> {
@@ -445,31 +285,4 @@ fn single_column(nested: &AnalyzedSubquery, pos: ast::Pos) -> Result<SqlType> {
         [column] => Ok(column.ty),
         _ => Err(SqlError::syntax("subquery must return only one column").with_position(pos.0)),
     }
-}
-
-fn wrap(mut nested: AnalyzedSubquery, kind: SubqueryKind, operands: Vec<Raw>) -> Raw {
-    // EXISTS needs no more than one row, and none of its values.
-    if let (SubqueryKind::Exists, Plan::Project { exprs, .. }) = (kind, &mut nested.relation.plan) {
-        exprs.clear();
-    }
-    let plan = match kind {
-        SubqueryKind::Exists => Plan::Limit {
-            input: Box::new(nested.relation.plan),
-            limit: Some(Expr::Const(Datum::Int(1))),
-            offset: None,
-        },
-        _ => nested.relation.plan,
-    };
-    let AnalyzedSubquery { correlated, outer_columns, effects_number, .. } = nested;
-    // All copies of the expression share one run, also if some are deferred. The other kinds are
-    // never deferred, since they would collect their rows again for each outer row.
-    let plan = match (effects_number, kind) {
-        (Some(number), SubqueryKind::Scalar | SubqueryKind::Exists) if !correlated => {
-            Plan::Shared { number, plan: Arc::new(plan) }
-        }
-        _ => plan,
-    };
-    let has_effects = effects_number.is_some();
-    let subquery = Subquery { kind, plan: Arc::new(plan), correlated, outer_columns, has_effects };
-    Raw::Unplanned(Unplanned::Subquery(Box::new(subquery)), operands)
 }

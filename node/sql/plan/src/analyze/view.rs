@@ -6,9 +6,10 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::context::AnalysisContext;
-use super::raw::{Raw, Typed, lower_all};
+use super::raw::{Raw, Typed};
 use super::scope::Relation;
-use crate::physical::{Column, Plan};
+use crate::logical::{ColumnId, Op, Subplan};
+use crate::physical::Column;
 
 /// The state of the expansion of a statement's views.
 #[derive(Clone, Default)]
@@ -23,7 +24,7 @@ pub(super) struct Expansion {
 
 impl Analyzer<'_> {
     /// Plans the rows of a view.
-    pub(super) fn view_plan(&mut self, table: &TableDesc, view: &ViewDesc) -> Result<Plan> {
+    pub(super) fn view_plan(&mut self, table: &TableDesc, view: &ViewDesc) -> Result<Subplan> {
         if self.views.open.contains(&table.id) {
             let message =
                 format!("infinite recursion detected in rules for relation \"{}\"", table.name);
@@ -36,7 +37,7 @@ impl Analyzer<'_> {
         let Relation { mut plan, columns } =
             self.view_relation((table.id, table.database), view, run_as)?;
         if view.is_barrier {
-            plan = Plan::Barrier(Box::new(plan));
+            plan.node = plan.node.then(Op::Barrier);
         }
         let pairs = || columns.iter().zip(&table.columns);
         if columns.len() != table.columns.len() {
@@ -46,13 +47,13 @@ impl Analyzer<'_> {
             return Ok(plan);
         }
         // A later release may give an expression another type.
-        let cast = |(at, (found, declared)): (usize, (&Column, SqlType))| {
-            let value = Typed::new(Raw::Column(at), found.ty);
+        let cast = |(id, (found, declared)): (ColumnId, (&Column, SqlType))| {
+            let value = Typed::new(Raw::Column(id), found.ty);
             self.coerce(value, TypeSpec::plain(declared), CastContext::Assignment)
         };
         let pairs = pairs().map(|(found, declared)| (found, declared.spec.ty));
-        let exprs = pairs.enumerate().map(cast).collect::<Result<_>>()?;
-        Ok(Plan::Project { input: Box::new(plan), exprs: lower_all(exprs)? })
+        let exprs = plan.columns.into_iter().zip(pairs).map(cast).collect::<Result<_>>()?;
+        self.computed(plan.node, exprs)
     }
 
     fn check_expansion(&mut self, text: &ViewDesc) -> Result<()> {
@@ -120,7 +121,9 @@ impl Analyzer<'_> {
         swap(&mut self.views, &mut other.views);
         swap(&mut self.slots, &mut other.slots);
         swap(&mut self.taken_slots, &mut other.taken_slots);
+        swap(&mut self.ids, &mut other.ids);
         swap(&mut self.shared, &mut other.shared);
+        swap(&mut self.shared_queries, &mut other.shared_queries);
         swap(&mut self.records, &mut other.records);
         swap(&mut self.needs, &mut other.needs);
         swap(&mut self.uses, &mut other.uses);

@@ -10,9 +10,9 @@ use super::call::undefined;
 use super::frame::windowing_error;
 use super::raw::{Raw, Typed, Unplanned, WindowCall, lower_all};
 use super::scope::{Clause, Scope};
-use super::select::Stage;
 use super::types::common_type;
-use crate::physical::{Plan, WindowFunction};
+use crate::logical::{Node, Op};
+use crate::physical::WindowFunction;
 
 /// A resolved call: the function, its argument types and its result type.
 type Signature = (WindowFunction, Vec<SqlType>, SqlType);
@@ -191,26 +191,25 @@ fn merge_with_base(scope: &Scope, spec: &ast::WindowSpec) -> Result<ast::WindowS
     Err(windowing_error(refusal).with_position(name.pos.0))
 }
 
-/// Plans each window function of `exprs` as an appended column, and replaces the call with it.
-pub(super) fn plan_windows(mut stage: Stage, exprs: &mut [Raw]) -> Result<Stage> {
-    let mut windows = Vec::new();
-    for e in exprs {
-        e.rewrite_down(&mut |part| {
-            let Raw::Unplanned(Unplanned::Window(call), operands) = part else { return Ok(false) };
-            windows.push((**call).clone().plan(lower_all(std::mem::take(operands))?));
-            *part = Raw::Column(stage.width + windows.len() - 1);
-            Ok(true)
-        })?;
-    }
-    for window in windows {
-        let is_sorted = matches!(&stage.plan, Plan::Window { window: last, .. } if last.keys == window.keys)
-            || stage.plan.order().satisfies(&window.keys);
-        let mut input = Box::new(stage.plan);
-        if !is_sorted {
-            input = Box::new(Plan::Sort { input, keys: window.keys.clone() });
+impl Analyzer<'_> {
+    /// Plans each window function of `exprs` as a column, and replaces the call with it.
+    pub(super) fn plan_windows(&mut self, mut plan: Node, exprs: &mut [Raw]) -> Result<Node> {
+        let mut calls = Vec::new();
+        for e in exprs {
+            e.rewrite_down(&mut |part| {
+                let Raw::Unplanned(Unplanned::Window(call), operands) = part else {
+                    return Ok(false);
+                };
+                let id = self.ids.add();
+                calls.push((id, (**call).clone(), std::mem::take(operands)));
+                *part = Raw::Column(id);
+                Ok(true)
+            })?;
         }
-        let plan = Plan::Window { input, window: Box::new(window) };
-        stage = Stage { plan, width: stage.width + 1 };
+        plan = self.plan_subqueries(plan, calls.iter_mut().flat_map(|(.., operands)| operands))?;
+        for (id, call, operands) in calls {
+            plan = plan.then(Op::Window(id, Box::new(call.plan(lower_all(operands)?))));
+        }
+        Ok(plan)
     }
-    Ok(stage)
 }

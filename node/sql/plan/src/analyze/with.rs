@@ -1,17 +1,39 @@
-//! Analysis of WITH queries (CTEs), including recursive ones and writes. Each reference to a
-//! query copies its plan.
+//! Analysis of WITH queries (CTEs), including recursive ones and writes.
+//!
+//! Each reference to a plain query copies its plan. A query becomes a *shared query*, which runs
+//! once, if its copies could have different rows or would repeat costly work.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
+use crdb_sql_expr::Expr;
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::query::resolve_unknown_types;
+use super::recursion::{check_recursive_term, definition_order};
 use super::scope::{Clause, Cte, Relation};
 use super::write::Output;
-use crate::physical::{Column, Plan, Recursive, StagedPart, StagedPlan, StatementPlan};
+use crate::logical::{ColumnId, Node, Op, Recursive, SharedQuery, Source, Subplan};
+use crate::physical::{Column, StagedPart, StagedPlan, StatementPlan};
+
+/// Whether a query may choose among equally valid rows, or costs more than reading its tables.
+fn is_worth_sharing(node: &Node) -> bool {
+    node.any(&mut |node| match node {
+        Node::Unary(op, _) => {
+            matches!(
+                op,
+                Op::Aggregate(_)
+                    | Op::Window(..)
+                    | Op::Ordinality(_)
+                    | Op::Distinct(_)
+                    | Op::Limit { .. }
+            )
+        }
+        Node::SetOp(set) => !set.is_union_all(),
+        node => matches!(node, Node::Recursive(_)),
+    })
+}
 
 impl Analyzer<'_> {
     /// Analyzes a whole statement with `analyze`, and adds the writes of its WITH clause.
@@ -31,11 +53,11 @@ impl Analyzer<'_> {
         let is_top_level = std::mem::take(&mut self.is_top_level);
         let Some(with) = with else { return Ok(false) };
         self.ctes.push(HashMap::new());
-        for cte in &with.ctes {
+        self.has_separate_parts |=
+            with.ctes.iter().any(|it| !matches!(it.statement, ast::DataStatement::Query(_)));
+        for cte in definition_order(with) {
             let analyzed = match &cte.statement {
-                ast::DataStatement::Query(query) => {
-                    self.with_query(query, &cte.alias, with.recursive)
-                }
+                ast::DataStatement::Query(query) => self.with_query(query, cte, with.recursive),
                 _ if is_top_level => self.with_write(cte, with.recursive),
                 _ => Err(SqlError::new(
                     SqlState::FEATURE_NOT_SUPPORTED,
@@ -79,25 +101,47 @@ impl Analyzer<'_> {
         };
         self.ctes.pop();
         let (plan, columns) = analyzed?;
-        self.shared += 1;
-        let number = self.shared;
+        // The executor provides the rows, so the plan inside never runs.
+        let rows = self.values_plan(Vec::new(), columns.as_ref().map_or(0, Vec::len));
+        let (number, reference) = self.share(rows, true, false);
         self.staged.get_or_insert_default().push(staged_part(plan, Some(number)));
         let Some(columns) = columns else { return Ok(Cte::NoRows) };
-        // The executor provides the rows, so the plan inside never runs.
-        let plan = Plan::Shared { number, plan: Arc::new(Plan::Values(Vec::new())) };
-        let mut relation = Relation { plan, columns };
+        let mut relation = Relation { plan: reference, columns };
         rename(&mut relation, &cte.alias)?;
-        Ok(Cte::Query { relation, reads_at: None })
+        Ok(Cte::Query { relation, reads_at: None, scoped: None })
     }
 
-    /// Analyzes one CTE. If it is volatile or locks rows, it is materialized, so that it runs only
-    /// once however often it is referenced.
-    fn with_query(
+    /// Makes a plan a shared query. Returns its number, and a reference to it.
+    pub(super) fn share(
         &mut self,
-        query: &ast::Query,
-        alias: &ast::TableAlias,
-        recursive: bool,
-    ) -> Result<Cte> {
+        plan: Subplan,
+        is_volatile: bool,
+        may_inline: bool,
+    ) -> (usize, Subplan) {
+        self.shared += 1;
+        let (number, parameters) = (self.shared, Vec::from_iter(plan.node.outer_columns()));
+        let columns: Vec<ColumnId> = self.ids.add_range(plan.columns.len()).collect();
+        let arguments = parameters.iter().copied().map(Expr::Column).collect();
+        self.shared_queries.insert(number, SharedQuery { plan, parameters, may_inline });
+        let node = Node::Source {
+            source: Source::Shared { number, arguments, is_volatile },
+            columns: columns.clone(),
+        };
+        (number, Subplan { node, columns })
+    }
+
+    /// Ends the scope of a WITH clause. Returns the numbers of the shared queries that have to run
+    /// again whenever its query does.
+    pub(super) fn end_with(&mut self) -> Vec<usize> {
+        let scoped = |cte| if let Cte::Query { scoped, .. } = cte { scoped } else { None };
+        let mut numbers: Vec<usize> =
+            self.ctes.pop().into_iter().flat_map(HashMap::into_values).filter_map(scoped).collect();
+        numbers.sort_unstable();
+        numbers
+    }
+
+    fn with_query(&mut self, query: &ast::Query, cte: &ast::Cte, recursive: bool) -> Result<Cte> {
+        let alias = &cte.alias;
         let known: Vec<bool> = self.outer_queries.iter().map(|frame| frame.correlated).collect();
         self.outer_queries.iter_mut().for_each(|frame| frame.correlated = false);
         let before = (std::mem::take(&mut self.volatile), std::mem::take(&mut self.locks));
@@ -119,11 +163,13 @@ impl Analyzer<'_> {
             .iter()
             .flat_map(HashMap::values)
             .any(|it| matches!(it, Cte::SelfReference { .. }));
-        if once && !reads && !recurs {
-            self.shared += 1;
-            relation.plan = Plan::Shared { number: self.shared, plan: Arc::new(relation.plan) };
+        let mut scoped = None;
+        if once || cte.materialized.unwrap_or_else(|| is_worth_sharing(&relation.plan.node)) {
+            let (number, reference) =
+                self.share(relation.plan, once, !once && cte.materialized.is_none());
+            (relation.plan, scoped) = (reference, (reads || recurs).then_some(number));
         }
-        Ok(Cte::Query { relation, reads_at: reads.then_some(self.outer_queries.len()) })
+        Ok(Cte::Query { relation, reads_at: reads.then_some(self.outer_queries.len()), scoped })
     }
 
     /// Analyzes a CTE of WITH RECURSIVE, which need not reference itself.
@@ -154,10 +200,10 @@ impl Analyzer<'_> {
             first.columns.iter().map(|it| Column::new(&it.name, it.ty)).collect();
         self.shared += 1;
         let number = self.shared;
-        self.ctes.push(itself(Some(Relation {
-            plan: Plan::WorkTable(number),
-            columns: columns.clone(),
-        })));
+        let [read, ids] = [(); 2].map(|()| Vec::from_iter(self.ids.add_range(columns.len())));
+        let node = Node::Source { source: Source::WorkTable(number), columns: read.clone() };
+        let work_table = Subplan { node, columns: read };
+        self.ctes.push(itself(Some(Relation { plan: work_table, columns: columns.clone() })));
         let step = self.body(right);
         let recurs = matches!(
             self.ctes.pop().and_then(|mut it| it.remove(name)),
@@ -168,9 +214,19 @@ impl Analyzer<'_> {
             return self.set_op(*op, *all, first, step, *pos);
         }
         let types: Vec<SqlType> = columns.iter().map(|column| column.ty).collect();
-        let recursive =
-            Recursive { number, first: first.plan, step: self.convert(step, &types)?, all: *all };
-        Ok(Relation { plan: Plan::Recursive(Box::new(recursive)), columns })
+        // A stored view keeps working, whatever an earlier release has accepted.
+        if self.views.open.is_empty() || self.views.is_definition {
+            check_recursive_term(&step.plan.node, number, self.info.env.dialect)
+                .map_err(|error| error.with_position(pos.0))?;
+        }
+        let inputs = [first.plan, self.convert(step, &types)?];
+        let node = Node::Recursive(Box::new(Recursive {
+            number,
+            all: *all,
+            columns: ids.clone(),
+            inputs,
+        }));
+        Ok(Relation { plan: Subplan { node, columns: ids }, columns })
     }
 
     /// Resolves a name to a CTE, if one is in scope.
@@ -183,21 +239,17 @@ impl Analyzer<'_> {
                 Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                     .with_position(name.pos.0))
             }
-            Some(Cte::Query { relation, reads_at }) => {
-                let mut relation = relation.clone();
-                // The CTE's outer references are relative to its definition, so skip the subqueries
-                // entered since.
-                if let Some(at) = *reads_at {
-                    self.outer_queries
-                        .iter_mut()
-                        .skip(at.saturating_sub(1))
-                        .for_each(|frame| frame.correlated = true);
-                    relation.plan = Plan::Enclosing {
-                        input: Box::new(relation.plan),
-                        levels: self.outer_queries.len() - at,
-                    };
-                }
-                Ok(Some(relation))
+            Some(Cte::Query { relation, reads_at, .. }) => {
+                // The subqueries that were entered since its definition now read outer rows too.
+                let inner = self
+                    .outer_queries
+                    .iter_mut()
+                    .skip(reads_at.map_or(usize::MAX, |at| at.saturating_sub(1)));
+                inner.for_each(|frame| frame.correlated = true);
+                Ok(Some(Relation {
+                    plan: relation.plan.copy(&mut self.ids),
+                    columns: relation.columns.clone(),
+                }))
             }
             Some(Cte::SelfReference { work_table, depth }) => {
                 let in_from = self

@@ -16,7 +16,9 @@ use super::raw::{Raw, Typed, lower};
 use super::row_security::PolicyUse;
 use super::rules::Changes;
 use super::scope::{Clause, Relation, Scope, rename_scope, table_scope};
-use crate::physical::{Column, ColumnDefault, Conflict, InsertPlan, Plan, StatementPlan};
+use crate::logical::{ColumnId, Subplan};
+use crate::optimize::bind_to;
+use crate::physical::{Column, ColumnDefault, Conflict, InsertPlan, StatementPlan};
 
 /// The plan of a statement, and its result columns.
 pub(super) type Output = (StatementPlan, Option<Vec<Column>>);
@@ -29,6 +31,14 @@ fn undefined_column(table: &TableDesc, name: &ast::Ident) -> SqlError {
         format!("column \"{}\" of relation \"{}\" does not exist", name.value, table.name),
     )
     .with_position(name.pos.0)
+}
+
+/// Binds a RETURNING list to rows with this layout.
+pub(super) fn bind_returning(
+    list: Option<Vec<Expr>>,
+    layout: &[ColumnId],
+) -> Result<Option<Vec<Expr>>> {
+    list.map(|it| it.into_iter().map(|e| bind_to(e, layout)).collect()).transpose()
 }
 
 /// Resolves a target column to its index.
@@ -80,6 +90,15 @@ fn type_mismatch_error(column: &ColumnDesc, found: SqlType) -> SqlError {
 impl Analyzer<'_> {
     /// Applies an assignment cast to a column's type.
     fn assign(&mut self, typed: Typed, column: &ColumnDesc) -> Result<Raw> {
+        // An array without a typed item takes the column's type.
+        let typed = match (typed.expr, column.spec.ty) {
+            (Raw::Const(Datum::Array(array)), ty @ SqlType::Array(elem))
+                if array.items.iter().all(Datum::is_null) =>
+            {
+                Typed::new(Raw::Const(Datum::array(*elem, array.items.clone())), ty)
+            }
+            (expr, _) => Typed { expr, ..typed },
+        };
         let found = typed.ty();
         self.coerce(typed, column.spec, CastContext::Assignment).map_err(|e| {
             if e.code == SqlState::DATATYPE_MISMATCH {
@@ -114,9 +133,9 @@ impl Analyzer<'_> {
         column: &ColumnDesc,
     ) -> Result<Option<ColumnDefault>> {
         let Some(mut value) = self.default_expr(table, column)? else { return Ok(None) };
-        let mut calls = Vec::new();
-        self.extract_subqueries(&mut value, 0, &mut calls)?;
-        Ok(Some(ColumnDefault { calls, value: lower(value)?, owner: None }))
+        let mut layout = Vec::new();
+        let calls = self.row_items([&mut value], &mut layout)?;
+        Ok(Some(ColumnDefault { calls, value: bind_to(lower(value)?, &layout)?, owner: None }))
     }
 
     /// Plans a column's default for rows that give no value. That of a column which the statement
@@ -192,9 +211,10 @@ impl Analyzer<'_> {
         let changes = Changes { inserts: true, ..Changes::update(&table, updated.iter().copied()) };
         let rules = self.write_rules(&table, changes)?;
         let (resolves_primary_key, arbiters) = self.arbiters(insert, &rules.target)?;
-        let mut scope = table_scope(&table, &database);
+        let mut scope = table_scope(&table, &database, self.ids.add_range(table.columns.len()));
         rename_scope(&mut scope, insert.alias.as_ref());
         let (returning, columns) = self.write_returning(&mut scope, &insert.returning)?;
+        let returning = bind_returning(returning, &scope.ids())?;
         if insert.upsert || insert.on_conflict.as_ref().is_some_and(|on| on.target.is_some()) {
             use_arbiter_columns(&mut scope, &rules.target, resolves_primary_key, &arbiters);
         }
@@ -212,7 +232,7 @@ impl Analyzer<'_> {
             ];
         }
         // Last, because ON CONFLICT and RETURNING may add subqueries.
-        let query = self.finish(query);
+        let query = self.finish(query)?;
         let plan = InsertPlan {
             table,
             rules,
@@ -236,9 +256,11 @@ impl Analyzer<'_> {
         source: &ast::InsertSource,
         mut targets: Vec<usize>,
         named: bool,
-    ) -> Result<(Plan, Vec<usize>)> {
+    ) -> Result<(Subplan, Vec<usize>)> {
         let query = match source {
-            ast::InsertSource::DefaultValues => return Ok((Plan::one_row(), Vec::new())),
+            ast::InsertSource::DefaultValues => {
+                return Ok((self.values_plan(vec![Vec::new()], 0), Vec::new()));
+            }
             ast::InsertSource::Query(query) => query,
         };
         let bare_values = query.with.is_none()
@@ -256,7 +278,7 @@ impl Analyzer<'_> {
                 let row = self.insert_row(table, row, &targets)?;
                 rows.push(self.lower_values(row)?);
             }
-            return Ok((Plan::Values(rows), targets));
+            return Ok((self.values_plan(rows, width), targets));
         }
         let mut relation = self.query(query)?;
         check_width(relation.columns.len(), &mut targets, named)?;
@@ -264,17 +286,12 @@ impl Analyzer<'_> {
         super::query::infer_param_types(&mut self.params, &mut relation, wanted)?;
         let Relation { plan, columns } = relation;
         let mut exprs = Vec::new();
-        let mut plain = true;
-        for (i, (at, column)) in targets.iter().zip(&columns).enumerate() {
+        for (at, (id, column)) in targets.iter().zip(plan.columns.iter().zip(&columns)) {
             let Some(desc) = table.columns.get(*at) else { continue };
             let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
-            let typed = Typed { expr: Raw::Column(i), spec };
-            let expr = self.assign(typed, desc)?;
-            plain = plain && expr == Raw::Column(i);
-            exprs.push(lower(expr)?);
+            exprs.push(self.assign(Typed { expr: Raw::Column(*id), spec }, desc)?);
         }
-        let plan = if plain { plan } else { Plan::Project { input: Box::new(plan), exprs } };
-        Ok((plan, targets))
+        Ok((self.computed(plan.node, exprs)?, targets))
     }
 
     fn insert_row(
@@ -372,8 +389,8 @@ impl Analyzer<'_> {
             // The parser does not keep the parentheses of `(a) = (1)`.
             _ if width == 1 => values.push(self.assigned_value(scope, e)?),
             ast::Expr::Subquery(query, _) => {
-                let fields = self.row_subquery(scope, query, Clause::Plain("UPDATE"))?;
-                values.extend(fields.into_iter().map(Some));
+                let row = self.row_subquery(scope, query, Clause::Plain("UPDATE"))?;
+                values.extend(self.fields(row)?.into_iter().map(|(_, it)| Some(it)));
             }
             _ => {
                 let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";

@@ -7,20 +7,31 @@ use crdb_keys::{Key, Span, encoding as prim, layout};
 use crdb_sql_catalog::encoding::encode_key_datum;
 use crdb_sql_catalog::{KeyColumn, TableDesc};
 use crdb_sql_expr::{CmpOp, EvalCtx, Expr};
-use crdb_value::{Datum, Result, SqlError, SqlState};
+use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType};
 
+use super::bounds::{Bound, KeyExpr, comparison};
 use super::key_space::KeySpace;
+use super::padding::Padding;
 
 /// The values allowed for one key column.
 #[derive(Clone, Debug)]
-enum KeyPart {
+enum Values {
     Equal(Expr),
     Null,
     In(Vec<Expr>),
     AnyOf(Expr),
-    /// The rows of an uncorrelated subquery. There may be too many to use, so the filter is kept
-    /// too.
-    Slot(usize),
+    /// A column of the rows in a slot. All such parts of a constraint come from the same row.
+    Slot {
+        slot: usize,
+        column: usize,
+    },
+}
+
+#[derive(Clone, Debug)]
+struct KeyPart {
+    values: Values,
+    /// The padding that the stored values have beyond those that are compared.
+    padding: Padding,
 }
 
 /// A constraint on a prefix of an index's key. Its expressions read no table row.
@@ -29,9 +40,20 @@ pub struct Constraint {
     /// Whether `parts` starts at the declared key, after the implicit columns.
     fans_out: bool,
     parts: Vec<KeyPart>,
-    /// The bounds on the column after `parts`, each with a flag that is true if it is inclusive.
-    low: Option<(Expr, bool)>,
-    high: Option<(Expr, bool)>,
+    /// The bounds on the columns after `parts`. The narrowest ones count.
+    bounds: Vec<Bound>,
+    /// Whether the column after `parts` must not be NULL, which any bound also implies.
+    excludes_null: bool,
+}
+
+/// The part that a condition has in a constraint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConditionUse {
+    Unused,
+    /// It narrows the spans, but still has to be tested.
+    Narrows,
+    /// All rows in the spans satisfy it.
+    Covers,
 }
 
 /// The result of a constraint that allows at most one row.
@@ -42,168 +64,216 @@ pub enum Point {
     NoRow,
 }
 
-/// A condition on one column that can become part of a constraint.
-enum ColumnCondition {
-    KeyPart(KeyPart),
-    Low(Expr, bool),
-    High(Expr, bool),
+/// A span whose keys share a prefix: their partition and their listed values.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Lane {
+    pub span: Span,
+    pub prefix_bytes: usize,
 }
 
-fn column_condition(condition: &Expr, column: &Expr) -> Option<ColumnCondition> {
-    let is_column = |e: &Expr| e == column;
-    let equals =
-        |value| Some(ColumnCondition::KeyPart(KeyPart::Equal(Expr::Const(Datum::Bool(value)))));
-    match condition {
+/// Returns the first key under `prefix` after the NULLs of an ascending column, or the first NULL
+/// of a descending one.
+fn null_boundary(prefix: &[u8], column: KeyColumn) -> Vec<u8> {
+    let mut null = prefix.to_vec();
+    encode_key_datum(&mut null, &Datum::Null, column.descending);
+    if column.descending { null } else { layout::prefix_span(&null).end.to_vec() }
+}
+
+impl Lane {
+    /// Cuts the lane between the NULLs and the other values of `column`, which follows the prefix.
+    pub(super) fn split_at_nulls(&self, column: KeyColumn) -> (Option<Self>, Option<Self>) {
+        let Span { start, end } = &self.span;
+        let boundary =
+            Key::from(null_boundary(start.get(..self.prefix_bytes).unwrap_or(start), column));
+        let part = |start: &Key, end: &Key| {
+            let span = (start < end).then(|| Span::new(start.clone(), end.clone()))?;
+            Some(Self { span, prefix_bytes: self.prefix_bytes })
+        };
+        (part(start, end.min(&boundary)), part(start.max(&boundary), end))
+    }
+}
+
+/// Returns the values that a condition allows for a key column.
+fn listed_values(condition: &Expr, is_column: &dyn Fn(&Expr) -> bool) -> Option<Values> {
+    let equals = |value| Values::Equal(Expr::Const(Datum::Bool(value)));
+    Some(match condition {
         _ if is_column(condition) => equals(true),
         Expr::Not(e) if is_column(e) => equals(false),
         Expr::IsBool { expr, value, negated: false } if is_column(expr) => equals(*value),
-        Expr::IsNull(e, false) if is_column(e) => Some(ColumnCondition::KeyPart(KeyPart::Null)),
-        Expr::Compare(op, left, right) => {
-            let (op, value) = if is_column(left) && right.is_row_independent() {
-                (*op, right)
-            } else if is_column(right) && left.is_row_independent() {
-                (op.swapped(), left)
-            } else {
-                return None;
-            };
-            let value = value.as_ref().clone();
-            Some(match op {
-                CmpOp::Eq => ColumnCondition::KeyPart(KeyPart::Equal(value)),
-                CmpOp::Lt => ColumnCondition::High(value, false),
-                CmpOp::LtEq => ColumnCondition::High(value, true),
-                CmpOp::Gt => ColumnCondition::Low(value, false),
-                CmpOp::GtEq => ColumnCondition::Low(value, true),
-                CmpOp::NotEq => return None,
-            })
-        }
+        Expr::IsNull(e, false) if is_column(e) => Values::Null,
         Expr::InList { expr, list, negated: false }
             if is_column(expr) && list.iter().all(Expr::is_row_independent) =>
         {
-            Some(ColumnCondition::KeyPart(KeyPart::In(list.clone())))
+            Values::In(list.clone())
         }
         Expr::Quantified { left, op: CmpOp::Eq, array, all: false }
             if is_column(left) && array.is_row_independent() =>
         {
-            Some(ColumnCondition::KeyPart(KeyPart::AnyOf(array.as_ref().clone())))
+            Values::AnyOf((**array).clone())
         }
-        Expr::InSlot { left, slot, op: CmpOp::Eq, all: false } => match left.as_slice() {
-            [only] if is_column(only) => Some(ColumnCondition::KeyPart(KeyPart::Slot(*slot))),
-            _ => None,
+        Expr::InSlot { left, slot, op: CmpOp::Eq, all: false } => {
+            Values::Slot { slot: *slot, column: left.iter().position(is_column)? }
+        }
+        _ => match comparison(condition, is_column)? {
+            (CmpOp::Eq, value) => Values::Equal(value.clone()),
+            _ => return None,
         },
-        _ => None,
-    }
+    })
 }
 
 impl Constraint {
-    /// Builds a constraint on the primary index, and removes the conditions that it fully covers
-    /// from `conditions`.
+    /// Builds a constraint on a key, and tells the part of each condition in it.
     ///
-    /// An IN list that would give more than `max` keys stays a filter. Conditions on a subquery's
-    /// rows and on later key columns also stay, because [`Constraint::spans`] ignores them if the
-    /// subquery returns too many rows.
-    pub(crate) fn extract(table: &TableDesc, max: usize, conditions: &mut Vec<Expr>) -> Self {
-        let stored = KeySpace { table, index: None, fans_out: false };
-        if !table.has_listed_prefixes() {
-            return Self::on_key(stored, max, conditions);
+    /// An IN list that would give more than `max` keys is not used. The conditions from that on a
+    /// slot on only narrow the spans, because they are ignored if the slot has too many rows.
+    pub(crate) fn new(
+        space: KeySpace<'_>,
+        max: usize,
+        conditions: &[Expr],
+    ) -> (Self, Vec<ConditionUse>) {
+        let mut constraint = Self { fans_out: space.fans_out, ..Self::default() };
+        let mut uses = vec![ConditionUse::Unused; conditions.len()];
+        let directions = space.columns().iter().map(|it| it.descending);
+        let key: Vec<KeyExpr> = space.key().into_iter().zip(directions).collect();
+        let mut points = space.prefix_count();
+        for (column, _) in &key {
+            let found = conditions.iter().zip(&mut uses).filter_map(|(condition, used)| {
+                Some((constraint.part_for(condition, column, space.padding(column))?, used))
+            });
+            let rank = |part: &KeyPart| match part.values {
+                Values::Equal(_) | Values::Null => 0,
+                // The keys of a lookup join, which have the last slots, are the fewest.
+                Values::Slot { slot, .. } => usize::MAX - 1 - slot,
+                Values::In(_) | Values::AnyOf(_) => usize::MAX,
+            };
+            let Some((part, used)) = found.min_by_key(|(part, _)| rank(part)) else { break };
+            if let Values::In(list) = &part.values {
+                points = points.saturating_mul(list.len());
+                if points > max {
+                    break;
+                }
+            }
+            let is_exact = part.padding == Padding::Exact;
+            constraint.parts.push(part);
+            *used = constraint.condition_use(is_exact);
         }
-        let mut rest = conditions.clone();
-        let direct = Self::on_key(stored, max, conditions);
-        let declared = KeySpace { fans_out: true, ..stored };
-        let fanned = Self::on_key(declared, max, &mut rest);
-        let narrower = if direct.is_full() {
-            !fanned.is_full()
-        } else {
-            direct.parts.len() < table.implicit_key().len() && fanned.is_point_lookup(declared)
-        };
-        if !narrower {
-            return direct;
-        }
-        *conditions = rest;
-        fanned
+        // After a range, keys are not ordered by the next column, so the constraint ends there.
+        constraint.add_bounds(
+            key.get(constraint.parts.len()..).unwrap_or_default(),
+            conditions,
+            &mut uses,
+        );
+        (constraint, uses)
     }
 
-    /// Like [`Self::extract`], for any index.
-    pub(super) fn on_key(space: KeySpace<'_>, max: usize, conditions: &mut Vec<Expr>) -> Self {
-        let mut constraint = Self { fans_out: space.fans_out, ..Self::default() };
-        let mut points = space.prefix_count();
-        let mut is_certain = true;
-        for key in &space.key() {
-            let position = conditions
-                .iter()
-                .enumerate()
-                .filter_map(|(i, c)| match column_condition(c, key) {
-                    Some(ColumnCondition::KeyPart(KeyPart::Equal(_))) => Some((0, i)),
-                    Some(ColumnCondition::KeyPart(_)) => Some((1, i)),
-                    _ => None,
-                })
-                .min();
-            if let Some((_, at)) = position {
-                if let Some(ColumnCondition::KeyPart(KeyPart::In(list))) =
-                    conditions.get(at).and_then(|c| column_condition(c, key))
-                {
-                    points = points.saturating_mul(list.len());
-                    if points > max {
-                        break;
-                    }
-                }
-                let condition = conditions.remove(at);
-                if let Some(ColumnCondition::KeyPart(part)) = column_condition(&condition, key) {
-                    is_certain &= !matches!(part, KeyPart::Slot(_));
-                    constraint.parts.push(part);
-                }
-                if !is_certain {
-                    conditions.push(condition);
-                }
+    fn part_for(
+        &self,
+        condition: &Expr,
+        column: &Expr,
+        padding: Option<Padding>,
+    ) -> Option<KeyPart> {
+        let is_stripped = |e: &Expr| {
+            matches!(e, Expr::Cast { expr, from: SqlType::Bpchar, to, .. }
+                if **expr == *column && to.ty == SqlType::Text && to.typmod < 0)
+        };
+        let part = match listed_values(condition, &|e| e == column) {
+            Some(values) => KeyPart { values, padding: Padding::Exact },
+            None => KeyPart { padding: padding?, values: listed_values(condition, &is_stripped)? },
+        };
+        let is_other_slot = matches!(part.values, Values::Slot { slot, .. } if self.slot().is_some_and(|it| it != slot));
+        (!is_other_slot).then_some(part)
+    }
+
+    fn condition_use(&self, is_exact: bool) -> ConditionUse {
+        if is_exact && self.slot().is_none() { ConditionUse::Covers } else { ConditionUse::Narrows }
+    }
+
+    fn add_bounds(&mut self, key: &[KeyExpr], conditions: &[Expr], uses: &mut [ConditionUse]) {
+        let Some(first) = key.first() else { return };
+        for (condition, used) in conditions.iter().zip(uses) {
+            let known = self.bounds.len();
+            if let Some(bound) = Bound::exact(condition, first) {
+                self.bounds.push(bound);
+                *used = self.condition_use(true);
                 continue;
             }
-            // After a range, keys are not ordered by the next column, so the constraint ends here.
-            conditions.retain(|condition| match column_condition(condition, key) {
-                Some(ColumnCondition::Low(value, inclusive)) if constraint.low.is_none() => {
-                    constraint.low = Some((value, inclusive));
-                    !is_certain
+            match condition {
+                Expr::IsNull(e, true) if **e == first.0 => {
+                    self.excludes_null = true;
+                    *used = self.condition_use(true);
                 }
-                Some(ColumnCondition::High(value, inclusive)) if constraint.high.is_none() => {
-                    constraint.high = Some((value, inclusive));
-                    !is_certain
+                Expr::Or(..) => {
+                    let found =
+                        [true, false].map(|it| Bound::of_row(condition, conditions, key, it));
+                    // A bound that other conditions give alone says nothing about this one.
+                    let is_new = |bound: &Bound| {
+                        bound.values.len() > 1
+                            || Bound::of_row(condition, &[], key, bound.is_start).is_some()
+                    };
+                    self.bounds.extend(found.into_iter().flatten().filter(is_new));
                 }
-                _ => true,
-            });
-            break;
+                _ => self.bounds.extend(Bound::implied(condition, first)),
+            }
+            if self.bounds.len() > known {
+                *used = ConditionUse::Narrows;
+            }
         }
-        constraint
+    }
+
+    /// Returns the slot whose rows give some of the listed values.
+    pub(crate) fn slot(&self) -> Option<usize> {
+        self.parts.iter().find_map(|part| match part.values {
+            Values::Slot { slot, .. } => Some(slot),
+            _ => None,
+        })
+    }
+
+    /// Returns the number of key columns whose values come from a slot as they are.
+    pub(crate) fn slot_columns(&self) -> usize {
+        let is_exact = |it: &&KeyPart| {
+            matches!(it.values, Values::Slot { .. }) && it.padding == Padding::Exact
+        };
+        self.parts.iter().filter(is_exact).count()
     }
 
     /// Whether the whole index is scanned.
     pub fn is_full(&self) -> bool {
-        self.parts.is_empty() && self.low.is_none() && self.high.is_none()
+        self.parts.is_empty() && !self.has_bounds()
+    }
+
+    fn has_bounds(&self) -> bool {
+        !self.bounds.is_empty() || self.excludes_null
     }
 
     /// Whether every key column is constrained to a list of values. NULL does not count, because it
     /// is not unique.
-    pub(super) fn is_point_lookup(&self, space: KeySpace<'_>) -> bool {
+    pub(crate) fn is_point_lookup(&self, space: KeySpace<'_>) -> bool {
         self.parts.len() == space.columns().len()
-            && !self.parts.iter().any(|it| matches!(it, KeyPart::Null))
+            && !self.parts.iter().any(|it| matches!(it.values, Values::Null))
     }
 
     /// Whether every key column has a single value, so that at most one row matches.
-    pub(super) fn is_single_key(&self, space: KeySpace<'_>) -> bool {
-        self.is_point_lookup(space) && self.parts.iter().all(|it| matches!(it, KeyPart::Equal(_)))
+    pub(crate) fn is_single_key(&self, space: KeySpace<'_>) -> bool {
+        self.is_point_lookup(space)
+            && self.parts.iter().all(|it| matches!(it.values, Values::Equal(_)))
     }
 
-    /// Lists the number of values of each constrained key column, with 0 for NULL and `None` if it
-    /// is known only at run time.
-    pub(super) fn value_counts(&self) -> impl Iterator<Item = Option<usize>> {
-        self.parts.iter().map(|part| match part {
-            KeyPart::Null => Some(0),
-            KeyPart::Equal(_) => Some(1),
-            KeyPart::In(list) => Some(list.len()),
-            KeyPart::AnyOf(_) | KeyPart::Slot(_) => None,
+    /// Returns the number of key columns that have listed values.
+    pub(crate) fn listed_columns(&self) -> usize {
+        self.parts.len()
+    }
+
+    /// Returns the number of combinations of the values that the statement itself lists, and
+    /// whether it is final, because no array or slot adds any.
+    pub(crate) fn combinations(&self) -> (usize, bool) {
+        self.parts.iter().fold((1, true), |(count, is_final), part| match &part.values {
+            Values::Equal(_) | Values::Null => (count, is_final),
+            Values::In(list) => (count.saturating_mul(list.len()), is_final),
+            Values::AnyOf(Expr::Const(Datum::Array(it))) => {
+                (count.saturating_mul(it.items.len()), is_final)
+            }
+            Values::AnyOf(_) | Values::Slot { .. } => (count, false),
         })
-    }
-
-    /// Returns the number of bounds on the column after those with listed values.
-    pub(super) fn bound_count(&self) -> usize {
-        usize::from(self.low.is_some()) + usize::from(self.high.is_some())
     }
 
     /// Whether the scan reads under each listed value of the implicit columns.
@@ -213,10 +283,9 @@ impl Constraint {
 
     /// Returns the number of leading key columns that have a single value.
     pub(crate) fn equal_columns(&self) -> usize {
-        self.parts
-            .iter()
-            .take_while(|p| !self.fans_out && matches!(p, KeyPart::Equal(_) | KeyPart::Null))
-            .count()
+        let is_equal =
+            |it: &&KeyPart| !self.fans_out && matches!(it.values, Values::Equal(_) | Values::Null);
+        self.parts.iter().take_while(is_equal).count()
     }
 
     /// Describes the constraint for EXPLAIN.
@@ -228,7 +297,13 @@ impl Constraint {
         if self.is_point_lookup(space) {
             return format!("point lookup on the {key}");
         }
-        format!("prefix of {} {key} column(s)", self.parts.len() + self.bound_count().min(1))
+        let bounded = self
+            .bounds
+            .iter()
+            .map(|it| it.values.len())
+            .max()
+            .unwrap_or(usize::from(self.excludes_null));
+        format!("prefix of {} {key} column(s)", self.parts.len() + bounded)
     }
 
     /// Returns the key if every key column has a single value, and `None` otherwise.
@@ -241,173 +316,183 @@ impl Constraint {
         let mut key = layout::index_prefix(table.id, table.primary.id);
         key.reserve(24);
         for (part, column) in self.parts.iter().zip(&table.primary.key) {
-            let KeyPart::Equal(e) = part else { return Ok(None) };
+            let Values::Equal(e) = &part.values else { return Ok(None) };
             let value = e.eval_ref(ctx, &[])?;
             if value.is_null() {
                 return Ok(Some(Point::NoRow));
             }
-            encode_key_datum(&mut key, &value, column.descending);
+            part.encode(&mut key, &value, *column);
         }
         prim::encode_uvarint(&mut key, 0);
         Ok(Some(Point::Key(key.into())))
     }
 
-    /// Returns disjoint spans in key order, or in descending order if `reverse` is set. Fails if an
+    /// Returns disjoint lanes in key order, and whether they use the whole constraint. Fails if an
     /// array yields more keys than the node's limit.
-    pub(super) fn spans(
+    pub(super) fn lanes(
         &self,
         space: KeySpace<'_>,
         ctx: &EvalCtx<'_>,
-        reverse: bool,
-    ) -> Result<Vec<Span>> {
-        if self.is_full() {
-            return Ok(vec![space.span()]);
-        }
-        let mut prefixes = space.prefixes();
-        let mut key = space.columns().iter();
-        let mut is_filtered = false;
-        for part in &self.parts {
-            let Some(column) = key.next() else { break };
-            let values = part_values(part, ctx)?;
-            let max = ctx.env.node.limits.points;
-            is_filtered |= matches!(part, KeyPart::Slot(_));
-            if prefixes.len().saturating_mul(values.len()) > max {
-                if is_filtered {
-                    return Ok(sort_and_dedup(
-                        prefixes.iter().map(|p| layout::prefix_span(p)),
-                        reverse,
-                    ));
+    ) -> Result<(Vec<Lane>, bool)> {
+        let (prefixes, is_exact) = self.prefixes(space, ctx)?;
+        let rest =
+            space.columns().get(self.parts.len()..).filter(|_| is_exact && self.has_bounds());
+        let limits = match rest {
+            // A NULL bound matches no row.
+            Some(columns) => match self.limits(columns, ctx)? {
+                None => return Ok((Vec::new(), true)),
+                limits => limits,
+            },
+            None => None,
+        };
+        let is_point = is_exact && self.is_point_lookup(space);
+        let lane = |mut prefix: Vec<u8>| {
+            let prefix_bytes = prefix.len();
+            let span = match &limits {
+                Some(limits) => limits.span(&prefix)?,
+                None if is_point => {
+                    prim::encode_uvarint(&mut prefix, 0);
+                    Span::point(prefix)
                 }
-                return Err(SqlError::new(
-                    SqlState::PROGRAM_LIMIT,
-                    format!("a condition lists more than {max} keys"),
-                )
-                .with_hint("Split the list over several statements."));
-            }
-            prefixes = extend(&prefixes, &values, *column);
-        }
-        let mut spans = Vec::with_capacity(prefixes.len());
-        if self.is_point_lookup(space) {
-            for mut prefix in prefixes {
-                prim::encode_uvarint(&mut prefix, 0);
-                spans.push(Span::point(prefix));
-            }
-        } else {
-            let bounds = match key.next().filter(|_| self.bound_count() > 0) {
-                Some(column) => match self.bounds(*column, ctx)? {
-                    // A NULL bound matches no row.
-                    None => return Ok(Vec::new()),
-                    bounds => bounds,
-                },
-                None => None,
+                None => layout::prefix_span(&prefix),
             };
-            for prefix in prefixes {
-                push_range(&mut spans, &prefix, bounds.as_ref());
+            Some(Lane { span, prefix_bytes })
+        };
+        let mut lanes: Vec<Lane> = prefixes.into_iter().filter_map(lane).collect();
+        lanes.sort();
+        lanes.dedup();
+        Ok((lanes, is_exact))
+    }
+
+    /// Returns a key prefix for each combination of the listed values, and whether all are used.
+    fn prefixes(&self, space: KeySpace<'_>, ctx: &EvalCtx<'_>) -> Result<(Vec<Vec<u8>>, bool)> {
+        let max = ctx.env.node.limits.points;
+        // Each prefix comes with the row of the slot that it has values from.
+        let mut prefixes: Vec<(Vec<u8>, Option<&Row>)> =
+            space.prefixes().into_iter().map(|it| (it, None)).collect();
+        let keys = |all: Vec<(Vec<u8>, _)>| all.into_iter().map(|(key, _)| key).collect();
+        let mut has_rows = false;
+        for (part, column) in self.parts.iter().zip(space.columns()) {
+            if let Values::Slot { slot, column: at } = part.values {
+                if !std::mem::replace(&mut has_rows, true) {
+                    let rows = ctx.slot_rows(slot)?.in_memory();
+                    let Some(rows) =
+                        rows.filter(|it| prefixes.len().saturating_mul(it.len()) <= max)
+                    else {
+                        return Ok((keys(prefixes), false));
+                    };
+                    let each = prefixes
+                        .iter()
+                        .flat_map(|(key, _)| rows.iter().map(|row| (key.clone(), Some(row))));
+                    prefixes = each.collect();
+                }
+                for (key, row) in &mut prefixes {
+                    part.encode(
+                        key,
+                        row.and_then(|it| it.get(at)).unwrap_or(&Datum::Null),
+                        *column,
+                    );
+                }
+                continue;
+            }
+            let values = part.values.evaluate(ctx)?;
+            if prefixes.len().saturating_mul(values.len()) > max {
+                if has_rows {
+                    return Ok((keys(prefixes), false));
+                }
+                let message = format!("a condition lists more than {max} keys");
+                return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message)
+                    .with_hint("Split the list over several statements."));
+            }
+            let each =
+                prefixes.iter().flat_map(|prefix| values.iter().map(move |value| (prefix, value)));
+            let extend = |((prefix, row), value): (&(Vec<u8>, _), &Datum)| {
+                let mut key = Vec::with_capacity(prefix.len() + 12);
+                key.extend_from_slice(prefix);
+                part.encode(&mut key, value, *column);
+                (key, *row)
+            };
+            prefixes = each.map(extend).collect();
+        }
+        Ok((keys(prefixes), true))
+    }
+
+    /// Encodes the bounds on `columns`. Returns `None` if no row can satisfy one.
+    fn limits(&self, columns: &[KeyColumn], ctx: &EvalCtx<'_>) -> Result<Option<KeyLimits>> {
+        let Some(first) = columns.first().copied() else { return Ok(None) };
+        let mut limits = KeyLimits { first, bounds: Vec::new() };
+        for bound in &self.bounds {
+            let (mut bytes, mut is_inclusive) = (Vec::new(), bound.is_inclusive);
+            for (e, column) in bound.values.iter().zip(columns) {
+                let value = e.eval_ref(ctx, &[])?;
+                if value.is_null() {
+                    is_inclusive = true;
+                    break;
+                }
+                encode_key_datum(&mut bytes, &value, column.descending);
+            }
+            if bytes.is_empty() {
+                return Ok(None);
+            }
+            limits.bounds.push((bytes, bound.is_start, is_inclusive));
+        }
+        Ok(Some(limits))
+    }
+}
+
+/// The encoded bounds on the key columns that follow a prefix.
+struct KeyLimits {
+    first: KeyColumn,
+    /// The bytes of each bound, whether it is a start, and whether it is inclusive.
+    bounds: Vec<(Vec<u8>, bool, bool)>,
+}
+
+impl KeyLimits {
+    /// Returns the keys under `prefix` that satisfy all bounds, if there can be any.
+    fn span(&self, prefix: &[u8]) -> Option<Span> {
+        let whole = layout::prefix_span(prefix);
+        let nulls = null_boundary(prefix, self.first);
+        let (mut start, mut end) = match self.first.descending {
+            true => (prefix.to_vec(), nulls),
+            false => (nulls, whole.end.to_vec()),
+        };
+        for (bytes, is_start, is_inclusive) in &self.bounds {
+            let mut key = [prefix, bytes].concat();
+            if is_start != is_inclusive {
+                key = prim::prefix_end(&key).unwrap_or_else(|| whole.end.to_vec());
+            }
+            if *is_start {
+                start = start.max(key);
+            } else {
+                end = end.min(key);
             }
         }
-        Ok(sort_and_dedup(spans, reverse))
+        (start < end).then(|| Span::new(start, end))
     }
+}
 
-    /// Encodes a column's bounds as key bytes, in key order. Returns `None` if a bound is NULL.
-    fn bounds(&self, column: KeyColumn, ctx: &EvalCtx<'_>) -> Result<Option<Bounds>> {
-        let encode = |bound: &Option<(Expr, bool)>| -> Result<Option<(Datum, bool)>> {
-            bound.as_ref().map(|(e, inclusive)| Ok((e.eval(ctx, &[])?, *inclusive))).transpose()
+impl KeyPart {
+    fn encode(&self, key: &mut Vec<u8>, value: &Datum, column: KeyColumn) {
+        match self.padding {
+            Padding::Exact => encode_key_datum(key, value, column.descending),
+            padding => encode_key_datum(key, &padding.pad(value), column.descending),
+        }
+    }
+}
+
+impl Values {
+    fn evaluate(&self, ctx: &EvalCtx<'_>) -> Result<Vec<Datum>> {
+        let mut values = match self {
+            Self::Null => return Ok(vec![Datum::Null]),
+            Self::Equal(e) => vec![e.eval(ctx, &[])?],
+            Self::In(list) => list.iter().map(|e| e.eval(ctx, &[])).collect::<Result<_>>()?,
+            Self::AnyOf(e) => match e.eval(ctx, &[])? {
+                Datum::Array(array) => array.items.clone(),
+                _ => Vec::new(),
+            },
+            Self::Slot { .. } => Vec::new(),
         };
-        let (low, high) = (encode(&self.low)?, encode(&self.high)?);
-        if [&low, &high].into_iter().flatten().any(|(value, _)| value.is_null()) {
-            return Ok(None);
-        }
-        let (first, last) = if column.descending { (high, low) } else { (low, high) };
-        let bytes = |(value, inclusive): (Datum, bool)| {
-            let mut out = Vec::new();
-            encode_key_datum(&mut out, &value, column.descending);
-            (out, inclusive)
-        };
-        Ok(Some(Bounds {
-            first: first.map(bytes),
-            last: last.map(bytes),
-            descending: column.descending,
-        }))
+        values.retain(|v| !v.is_null());
+        Ok(values)
     }
-}
-
-/// Sorts and deduplicates spans.
-pub(super) fn sort_and_dedup(spans: impl IntoIterator<Item = Span>, reverse: bool) -> Vec<Span> {
-    let mut spans: Vec<Span> = spans.into_iter().collect();
-    spans.sort();
-    spans.dedup();
-    if reverse {
-        spans.reverse();
-    }
-    spans
-}
-
-struct Bounds {
-    first: Option<(Vec<u8>, bool)>,
-    last: Option<(Vec<u8>, bool)>,
-    descending: bool,
-}
-
-fn push_range(spans: &mut Vec<Span>, prefix: &[u8], bounds: Option<&Bounds>) {
-    let whole = layout::prefix_span(prefix);
-    let Some(bounds) = bounds else {
-        spans.push(whole);
-        return;
-    };
-    let joined = |bytes: &[u8]| [prefix, bytes].concat();
-    let after = |bytes: Vec<u8>| prim::prefix_end(&bytes).unwrap_or_else(|| whole.end.to_vec());
-    let start = match &bounds.first {
-        Some((bytes, true)) => joined(bytes),
-        Some((bytes, false)) => after(joined(bytes)),
-        // NULL matches no range, and sorts before every value of an ascending column.
-        None if !bounds.descending => {
-            let mut null = prefix.to_vec();
-            prim::encode_null_asc(&mut null);
-            after(null)
-        }
-        None => prefix.to_vec(),
-    };
-    let end = match &bounds.last {
-        Some((bytes, true)) => after(joined(bytes)),
-        Some((bytes, false)) => joined(bytes),
-        None if bounds.descending => {
-            let mut null = prefix.to_vec();
-            prim::encode_null_desc(&mut null);
-            null
-        }
-        None => whole.end.to_vec(),
-    };
-    if start < end {
-        spans.push(Span::new(start, end));
-    }
-}
-
-fn part_values(part: &KeyPart, ctx: &EvalCtx<'_>) -> Result<Vec<Datum>> {
-    let mut values = match part {
-        KeyPart::Null => return Ok(vec![Datum::Null]),
-        KeyPart::Equal(e) => vec![e.eval(ctx, &[])?],
-        KeyPart::In(list) => list.iter().map(|e| e.eval(ctx, &[])).collect::<Result<_>>()?,
-        KeyPart::AnyOf(e) => match e.eval(ctx, &[])? {
-            Datum::Array(array) => array.items.clone(),
-            _ => Vec::new(),
-        },
-        KeyPart::Slot(slot) => {
-            ctx.slot_rows(*slot)?.set.iter().filter_map(|row| row.first()).cloned().collect()
-        }
-    };
-    values.retain(|v| !v.is_null());
-    Ok(values)
-}
-
-fn extend(prefixes: &[Vec<u8>], values: &[Datum], column: KeyColumn) -> Vec<Vec<u8>> {
-    let mut out = Vec::with_capacity(prefixes.len() * values.len());
-    for prefix in prefixes {
-        for value in values {
-            let mut key = Vec::with_capacity(prefix.len() + 12);
-            key.extend_from_slice(prefix);
-            encode_key_datum(&mut key, value, column.descending);
-            out.push(key);
-        }
-    }
-    out
 }

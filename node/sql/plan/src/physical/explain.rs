@@ -1,394 +1,402 @@
-//! Formatting of plans for EXPLAIN.
+//! The description of plans for EXPLAIN, as text or as JSON.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use crdb_sql_expr::program::Aggregation;
-use crdb_sql_expr::{AggCall, Expr};
+use crdb_value::stack::maybe_grow;
+use crdb_value::{Decimal, Json};
 
-use super::{
-    Access, Join, JoinKind, JoinStrategy, LateralJoin, Plan, QueryPlan, Scan, SetKind, SlotPlan,
-    StatementPlan,
-};
+use super::profile::{Profile, Work};
+use super::query::{Grouping, Join, JoinKind, JoinStrategy, Plan, QueryPlan, SlotPlan};
+use super::scan::{Access, Scan};
+use super::statement::StatementPlan;
 
-const PUSHED_DOWN: &str = "pushed down: ";
-
-/// Whether a line of an EXPLAIN applies only in sessions that push work down to the replicas.
-/// Plans are shared between sessions, so the others omit such lines.
-pub fn describes_pushdown(line: &str) -> bool {
-    line.trim_start().starts_with(PUSHED_DOWN)
+/// The description of one operator.
+struct Operator {
+    name: String,
+    details: Vec<Detail>,
+    inputs: Vec<Operator>,
 }
 
-/// The numbers of rows that the operators of a statement have returned, and of bytes that they have
-/// spilled.
-#[derive(Debug, Default)]
-pub struct Profile {
-    rows: HashMap<usize, u64>,
-    spilled: HashMap<usize, u64>,
-    /// The spilled bytes of the operators that are still running.
-    unclaimed: u64,
+/// A property of an operator.
+enum Detail {
+    Text(&'static str, String),
+    /// A number with its label in text, and its key in JSON.
+    Count(&'static str, &'static str, u64),
 }
 
-impl Profile {
-    /// Counts rows for the plan node at `address`.
-    pub fn add(&mut self, address: usize, rows: usize) {
-        *self.rows.entry(address).or_default() += rows as u64;
+impl Operator {
+    fn new(name: impl Into<String>, inputs: Vec<Self>) -> Self {
+        Self { name: name.into(), details: Vec::new(), inputs }
     }
 
-    /// Counts bytes that the running operator has spilled.
-    pub fn add_spill(&mut self, bytes: usize) {
-        self.unclaimed += bytes as u64;
+    fn with(mut self, label: &'static str, text: impl Into<String>) -> Self {
+        self.details.push(Detail::Text(label, text.into()));
+        self
     }
 
-    pub fn unclaimed_spill(&self) -> u64 {
-        self.unclaimed
+    fn add_lines(&self, depth: usize, lines: &mut Vec<String>) {
+        let lead =
+            depth.checked_sub(1).map(|it| format!("{}└── ", "    ".repeat(it))).unwrap_or_default();
+        lines.push(format!("{lead}• {}", self.name));
+        lines.extend(
+            self.details.iter().map(|it| format!("{}  {}", "    ".repeat(depth), it.line())),
+        );
+        self.inputs.iter().for_each(|input| maybe_grow(|| input.add_lines(depth + 1, lines)));
     }
 
-    /// Assigns to a plan node the bytes that were spilled since [`Self::unclaimed_spill`] returned
-    /// `before`, apart from those that its inputs have claimed. Address 0 is an operator without a
-    /// node, whose bytes go to its parent.
-    pub fn claim_spill(&mut self, address: usize, before: u64) {
-        if address != 0 && self.unclaimed > before {
-            *self.spilled.entry(address).or_default() += self.unclaimed - before;
-            self.unclaimed = before;
+    fn json(&self) -> BTreeMap<String, Json> {
+        let mut object: BTreeMap<_, _> = self.details.iter().map(Detail::member).collect();
+        object.insert("Node Type".to_owned(), Json::String(self.name.clone()));
+        let inputs: Vec<Json> =
+            self.inputs.iter().map(|it| Json::Object(maybe_grow(|| it.json()))).collect();
+        object.extend((!inputs.is_empty()).then(|| ("Plans".to_owned(), Json::Array(inputs))));
+        object
+    }
+}
+
+impl Detail {
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
+    fn estimate(rows: f64) -> Self {
+        Self::Count("estimated row count", "Plan Rows", rows.round() as u64)
+    }
+
+    fn of_work(work: Work) -> Vec<Self> {
+        let mut details = Vec::new();
+        if work.round_trips > 0 || work.rows_read > 0 {
+            details.push(Self::Count("rows read", "Rows Read", work.rows_read));
+            details.push(Self::Count("round trips", "Round Trips", work.round_trips));
         }
+        let kibibytes = work.spilled_bytes.div_ceil(1024);
+        details.extend((kibibytes > 0).then_some(Self::Count(
+            "spilled to disk",
+            "Spilled KiB",
+            kibibytes,
+        )));
+        details
     }
-}
 
-impl Plan {
-    /// Returns the address that identifies the node in a [`Profile`].
-    pub fn address(&self) -> usize {
+    fn line(&self) -> String {
         match self {
-            Self::Scan(scan) => std::ptr::from_ref(&**scan).addr(),
-            other => std::ptr::from_ref(other).addr(),
+            Self::Text(label, text) => format!("{label}: {text}"),
+            Self::Count(label @ "spilled to disk", _, count) => format!("{label}: {count} KiB"),
+            Self::Count(label, _, count) => format!("{label}: {count}"),
+        }
+    }
+
+    fn member(&self) -> (String, Json) {
+        match self {
+            Self::Text(label, text) => {
+                let capitalized = |word: &str| {
+                    let mut letters = word.chars();
+                    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
+                };
+                let words: Vec<String> = label.split(' ').map(capitalized).collect();
+                (words.join(" "), Json::String(text.clone()))
+            }
+            Self::Count(_, key, count) => (
+                (*key).to_owned(),
+                Json::Number(Decimal::from(i64::try_from(*count).unwrap_or(i64::MAX))),
+            ),
         }
     }
 }
 
-/// The lines of an EXPLAIN under construction.
-struct Output<'a> {
-    lines: Vec<String>,
-    /// The row counts of EXPLAIN ANALYZE.
-    profile: Option<&'a Profile>,
-    /// The work of its parent that the next node can push down, if it is a scan.
-    parent: ParentWork,
-    /// Whether the current node runs for each row of an outer query. Its scans are then cached
-    /// before they are filtered, so they push nothing down.
-    is_correlated: bool,
-}
-
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
+/// The work of its parent that a scan can push down.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum ParentWork {
-    #[default]
     Nothing,
     Limit,
     Count,
     Aggregation,
 }
 
-fn line(out: &mut Output<'_>, depth: usize, text: &str) {
-    let lead =
-        if depth == 0 { String::new() } else { format!("{}└── ", "    ".repeat(depth - 1)) };
-    out.lines.push(format!("{lead}• {text}"));
+/// The describer of plans.
+#[derive(Clone, Copy, Default)]
+pub struct Explainer<'a> {
+    /// The results of EXPLAIN ANALYZE, with the statement's duration in microseconds.
+    pub profile: Option<(&'a Profile, u64)>,
+    /// Whether the session pushes work down to the replicas.
+    pub pushes_down: bool,
+    /// The slot with the keys of the enclosing lookup join.
+    lookup_slot: Option<usize>,
 }
 
-fn detail(out: &mut Output<'_>, depth: usize, text: &str) {
-    out.lines.push(format!("{}  {text}", "    ".repeat(depth)));
-}
-
-/// Returns the name of the aggregation strategy.
-fn grouping(input: &Plan, groups: &[Expr], aggs: &[AggCall]) -> &'static str {
-    match input.is_grouped(Some(groups)) {
-        _ if input.countable_scan(groups, aggs).is_some() => "count keys",
-        _ if groups.is_empty() => "group (scalar)",
-        true => "group (streaming)",
-        false => "group (hash)",
+impl<'a> Explainer<'a> {
+    pub fn new(pushes_down: bool, profile: Option<(&'a Profile, u64)>) -> Self {
+        Self { profile, pushes_down, lookup_slot: None }
     }
-}
 
-impl Scan {
-    fn explain(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool) {
-        let primary = format!("table: {}@{}", self.table.name, self.table.primary.name);
-        let name = match &self.access {
-            Access::Union(_) => "index union",
-            _ if self.is_index_join() => "index join",
-            _ => return self.explain_read(depth, out, is_lookup, true),
+    /// Returns the lines of the text format.
+    pub fn text(self, plan: &StatementPlan) -> Vec<String> {
+        let mut lines = Vec::new();
+        if let Some((profile, micros)) = self.profile {
+            lines.push(format!("execution time: {}.{:03} ms", micros / 1000, micros % 1000));
+            lines.push(format!("total rows read: {}", profile.total.rows_read));
+            lines.push(format!("total round trips: {}", profile.total.round_trips));
+        }
+        lines.extend(["distribution: local".to_owned(), String::new()]);
+        self.statement(plan).iter().for_each(|it| it.add_lines(0, &mut lines));
+        lines
+    }
+
+    /// Returns the JSON format, which has the outer structure of PostgreSQL's.
+    pub fn json(self, plan: &StatementPlan) -> Json {
+        let mut operators = self.statement(plan);
+        let mut root = match operators.len() {
+            1 => operators.remove(0).json(),
+            _ => Operator::new("statement", operators).json(),
         };
-        line(out, depth, name);
-        detail(out, depth, &primary);
-        self.explain_rows(depth, out, is_lookup);
-        match &self.access {
-            Access::Union(branches) => {
-                branches.iter().for_each(|it| it.explain(depth + 1, out, false))
-            }
-            _ => self.explain_read(depth + 1, out, is_lookup, false),
+        if let StatementPlan::Query(query) = plan.main() {
+            root.extend([Detail::estimate(query.rows).member()]);
         }
+        let mut object = BTreeMap::from([("Plan".to_owned(), Json::Object(root))]);
+        if let Some((profile, micros)) = self.profile {
+            let time = Decimal::parse(&format!("{}.{:03}", micros / 1000, micros % 1000));
+            object.extend(time.map(|it| ("Execution Time".to_owned(), Json::Number(it))));
+            object.extend(Detail::of_work(profile.total).iter().map(Detail::member));
+        }
+        Json::Array(vec![Json::Object(object)])
     }
 
-    /// Describes the read of the scan's index. With `is_whole`, it is all that the scan does.
-    fn explain_read(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool, is_whole: bool) {
-        line(out, depth, if self.reverse { "revscan" } else { "scan" });
-        let index = self.index().map_or(&self.table.primary.name, |it| &it.layout.desc.name);
-        let partial =
-            self.index().filter(|it| it.predicate.is_some()).map_or("", |_| " (partial index)");
-        detail(out, depth, &format!("table: {}@{index}{partial}", self.table.name));
-        let spans = match self.limit {
-            _ if is_lookup => "lookups by the join keys".to_owned(),
-            Some(_) if self.constraint.is_full() => "LIMITED SCAN".to_owned(),
-            _ => self.constraint.describe(self.key_space()),
+    fn statement(self, plan: &StatementPlan) -> Vec<Operator> {
+        let write = |name, label, table: &str, query| {
+            vec![Operator::new(name, self.query(query)).with(label, table)]
         };
-        detail(out, depth, &format!("spans: {spans}"));
-        if let Some(partitions @ 2..) = self.index().map(|it| it.layout.prefixes.len()) {
-            let pruned = if self.partition_constraint.is_some() { "at most " } else { "" };
-            detail(out, depth, &format!("fan-out: {pruned}{partitions} partition(s)"));
-        }
-        if self.constraint.fans_out() {
-            let values = self.table.primary.partitioning.prefixes.len();
-            let columns = self.table.column_names(self.table.implicit_key());
-            detail(out, depth, &format!("fan-out: {values} partition value(s) of ({columns})"));
-        }
-        if self.tries_local_first() {
-            detail(out, depth, "locality optimized: local partitions first");
-        }
-        if is_whole {
-            self.explain_rows(depth, out, is_lookup);
-        }
-    }
-
-    fn explain_rows(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool) {
-        if self.filter.is_some() {
-            detail(out, depth, "filter: on each row");
-        }
-        if self.table.elements.statistics.is_some() && !is_lookup {
-            detail(out, depth, &format!("estimated row count: {:.0}", self.estimated_rows()));
+        match plan {
+            StatementPlan::Query(query) => self.query(query),
+            StatementPlan::Insert(it) => write("insert", "into", &it.table.name, &it.query),
+            StatementPlan::Update(it) => write("update", "table", &it.table.name, &it.query),
+            StatementPlan::Delete(it) => write("delete", "from", &it.table.name, &it.query),
+            StatementPlan::Staged(staged) => {
+                let parts = staged.parts.iter().flat_map(|part| {
+                    let mut operators = self.statement(&part.plan);
+                    operators.extend(self.slots(&part.slots));
+                    match part.number {
+                        Some(number) => {
+                            vec![Operator::new(format!("WITH query {number}"), operators)]
+                        }
+                        None => operators,
+                    }
+                });
+                parts.collect()
+            }
+            StatementPlan::Explain(it) | StatementPlan::ExplainAnalyze(it) => {
+                self.statement(&it.plan)
+            }
+            StatementPlan::Utility => vec![Operator::new("utility statement", Vec::new())],
         }
     }
 
-    fn explain_pushdown(&self, depth: usize, out: &mut Output<'_>, parent: ParentWork) {
-        let mut parts = Vec::new();
-        if let Some(pushdown) = self.pushdown(None).filter(|_| parent != ParentWork::Count) {
-            let has_filter = !pushdown.conditions.is_empty();
-            let filter = if pushdown.has_whole_filter { "filter" } else { "part of the filter" };
-            parts.extend(has_filter.then_some(filter));
-            parts.extend(pushdown.projection.map(|_| "columns"));
-            let can_limit = has_filter && pushdown.has_whole_filter && self.lock.is_none();
-            parts.extend((can_limit && parent == ParentWork::Limit).then_some("limit"));
-        }
-        parts.extend((parent == ParentWork::Aggregation).then_some("aggregation"));
-        if !parts.is_empty() && !out.is_correlated {
-            detail(out, depth, &format!("{PUSHED_DOWN}{}", parts.join(", ")));
-        }
+    fn query(self, query: &QueryPlan) -> Vec<Operator> {
+        [self.plan(&query.root, ParentWork::Nothing)]
+            .into_iter()
+            .chain(self.slots(&query.slots))
+            .collect()
     }
-}
 
-impl Join {
-    fn explain(&self, depth: usize, out: &mut Output<'_>) {
-        let how = match self.merge_keys() {
-            _ if self.keys.is_empty() => "cross join",
-            _ if self.strategy == JoinStrategy::Lookup => "lookup join",
-            Some(_) => "merge join",
-            None => "hash join",
+    fn slots(self, slots: &[SlotPlan]) -> Vec<Operator> {
+        let slot = |(number, slot): (usize, &SlotPlan)| {
+            let plan = self.plan(slot.plan.as_ref()?, ParentWork::Nothing);
+            Some(Operator::new(format!("subquery {number}"), vec![plan]))
         };
-        let kind = match self.kind {
-            JoinKind::Inner => "",
-            JoinKind::Left => " (left outer)",
-            JoinKind::Right => " (right outer)",
-            JoinKind::Full => " (full outer)",
-        };
-        line(out, depth, &format!("{how}{kind}"));
-        self.left.explain(depth + 1, out);
-        self.right.explain_as(depth + 1, out, self.strategy == JoinStrategy::Lookup);
-    }
-}
-
-impl LateralJoin {
-    fn explain(&self, depth: usize, out: &mut Output<'_>) {
-        let kind = if self.keeps_left { " (left outer)" } else { "" };
-        line(out, depth, &format!("apply join{kind}"));
-        self.left.explain(depth + 1, out);
-        self.right.explain_correlated(depth + 1, out);
-    }
-}
-
-impl Plan {
-    fn explain_correlated(&self, depth: usize, out: &mut Output<'_>) {
-        let was_correlated = std::mem::replace(&mut out.is_correlated, true);
-        self.explain(depth, out);
-        out.is_correlated = was_correlated;
+        (1..).zip(slots).filter_map(slot).collect()
     }
 
-    /// Returns the work of this node that its input can push down. `parent` is that of its parent.
-    fn work_for_input(&self, parent: ParentWork) -> ParentWork {
-        match self {
-            Self::Limit { limit: Some(_), .. } => ParentWork::Limit,
-            Self::Project { .. } if parent == ParentWork::Limit => ParentWork::Limit,
-            Self::Aggregate { input, groups, aggs } => match &**input {
-                _ if input.countable_scan(groups, aggs).is_some() => ParentWork::Count,
-                Self::Scan(scan) => match scan.pushdown(Some(Aggregation { groups, aggs })) {
-                    Some(pushdown) if pushdown.aggregation.is_some() => ParentWork::Aggregation,
-                    _ => ParentWork::Nothing,
-                },
-                _ => ParentWork::Nothing,
-            },
-            _ => ParentWork::Nothing,
+    /// Puts the results of EXPLAIN ANALYZE for a plan node in front of its other details.
+    fn profiled(self, mut operator: Operator, address: usize) -> Operator {
+        if let Some((profile, _)) = self.profile {
+            let rows = profile
+                .rows
+                .get(&address)
+                .map(|it| Detail::Count("actual row count", "Actual Rows", *it));
+            let work = Detail::of_work(profile.work.get(&address).copied().unwrap_or_default());
+            operator.details.splice(0..0, rows.into_iter().chain(work));
         }
+        operator
     }
 
-    fn explain(&self, depth: usize, out: &mut Output<'_>) {
-        self.explain_as(depth, out, false);
+    fn plan(self, plan: &Plan, parent: ParentWork) -> Operator {
+        self.profiled(maybe_grow(|| self.operator(plan, parent)), plan.address())
     }
 
-    /// Like [`Self::explain`]. With `is_lookup`, the plan is the right side of a lookup join.
-    fn explain_as(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool) {
-        let first = out.lines.len();
-        crdb_value::stack::maybe_grow(|| self.explain_node(depth, out, is_lookup));
-        let Some(profile) = out.profile else { return };
-        let kibibytes = |bytes: &u64| format!("spilled to disk: {} KiB", bytes.div_ceil(1024));
-        let spilled = profile.spilled.get(&self.address()).map(kibibytes);
-        let rows = profile.rows.get(&self.address()).map(|it| format!("actual row count: {it}"));
-        for text in spilled.into_iter().chain(rows) {
-            detail(out, depth, &text);
-            out.lines.get_mut(first + 1..).unwrap_or_default().rotate_right(1);
-        }
-    }
-
-    fn explain_node(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool) {
-        let (next, parent) = (depth + 1, out.parent);
-        out.parent = self.work_for_input(parent);
-        let mut over = |name: &str, inputs: &[&Self]| {
-            line(out, depth, name);
-            inputs.iter().for_each(|input| input.explain(next, out));
+    fn operator(self, plan: &Plan, parent: ParentWork) -> Operator {
+        let work = work_for_input(plan, parent);
+        let over = |name: &str, inputs: &[&Plan]| {
+            Operator::new(name, inputs.iter().map(|input| self.plan(input, work)).collect())
         };
-        match self {
-            Self::Values(rows) => {
-                line(out, depth, "values");
-                detail(out, depth, &format!("size: {} row(s)", rows.len()));
+        match plan {
+            Plan::Values(rows) => {
+                over("values", &[]).with("size", format!("{} row(s)", rows.len()))
             }
-            Self::Scan(scan) if is_lookup => scan.explain(depth, out, true),
-            Self::Scan(scan) => {
-                scan.explain(depth, out, false);
-                scan.explain_pushdown(depth, out, parent);
+            Plan::Scan(scan) => self.scan(scan, parent),
+            Plan::Virtual(it) => {
+                over("virtual table", &[]).with("table", format!("{}.{}", it.schema, it.name))
             }
-            Self::Virtual(table) => {
-                line(out, depth, "virtual table");
-                detail(out, depth, &format!("table: {}.{}", table.schema, table.name));
-            }
-            Self::Show(plan) => {
-                let show = &plan.show;
-                line(out, depth, "show");
-                detail(out, depth, &format!("statement: {show}"));
-            }
-            Self::Filter { input, .. } => over("filter", &[input]),
-            Self::Project { input, .. } => over("render", &[input]),
-            Self::ProjectSet { input, .. } => over("project set", &[input]),
-            Self::Expand { input, sets, .. } => {
+            Plan::Show(it) => over("show", &[]).with("statement", it.show.to_string()),
+            Plan::Filter { input, .. } => over("filter", &[input]),
+            Plan::Project { input, .. } => over("render", &[input]),
+            Plan::ProjectSet { input, .. } => over("project set", &[input]),
+            Plan::Expand { input, sets, .. } => {
                 over(&format!("expand to {} grouping sets", sets.len()), &[input])
             }
-            Self::Barrier(input) => over("security barrier", &[input]),
-            Self::Ordinality(input) => over("ordinality", &[input]),
-            Self::Enclosing { input, .. } => input.explain(depth, out),
-            Self::Recursive(it) => over("recursive cte", &[&it.first, &it.step]),
-            Self::WorkTable(_) => over("work table", &[]),
-            Self::Window { input, .. } => over("window", &[input]),
-            Self::Join(join) => join.explain(depth, out),
-            Self::LateralJoin(join) => join.explain(depth, out),
-            Self::Aggregate { input, groups, aggs } => {
-                line(out, depth, grouping(input, groups, aggs));
-                input.explain(next, out);
-            }
-            Self::Sort { input, keys } => {
-                line(out, depth, "sort");
-                detail(out, depth, &format!("keys: {}", keys.len()));
-                input.explain(next, out);
-            }
-            Self::Limit { input, .. } => over("limit", &[input]),
-            Self::Distinct { input, on } => {
-                let streams = input.is_grouped(on.as_deref());
-                line(out, depth, if streams { "distinct (streaming)" } else { "distinct (hash)" });
-                input.explain(next, out);
-            }
-            Self::SetOp { kind, all, left, right } => {
-                let name = match kind {
-                    SetKind::Union => "union",
-                    SetKind::Intersect => "intersect",
-                    SetKind::Except => "except",
+            Plan::Ordinality(input) => over("ordinality", &[input]),
+            Plan::Scope { input, .. } => over("scope of WITH queries", &[input]),
+            Plan::Recursive(it) => over("recursive cte", &[&it.first, &it.step]),
+            Plan::WorkTable(_) => over("work table", &[]),
+            Plan::Window { input, .. } => over("window", &[input]),
+            Plan::Join(join) => self.join(join),
+            Plan::Aggregate { input, groups, grouping, .. } => {
+                let name = match grouping {
+                    Grouping::CountKeys => "count keys",
+                    _ if groups.is_empty() => "group (scalar)",
+                    Grouping::Streaming => "group (streaming)",
+                    Grouping::Hash => "group (hash)",
                 };
-                line(out, depth, &format!("{name}{}", if *all { " all" } else { "" }));
-                left.explain(next, out);
-                right.explain(next, out);
+                over(name, &[input])
             }
-            Self::Shared { number, plan } if matches!(&**plan, Self::Values(it) if it.is_empty()) =>
-            {
-                over(&format!("rows of WITH query {number}"), &[]);
+            Plan::Sort { input, keys, presorted: 0 } => {
+                over("sort", &[input]).with("keys", keys.len().to_string())
             }
-            Self::Shared { number, plan } => {
-                line(out, depth, &format!("rows of WITH query {number}, read once"));
-                plan.explain(next, out);
+            Plan::Sort { input, keys, presorted } => over("incremental sort", &[input])
+                .with("keys", format!("{}, {presorted} presorted", keys.len())),
+            Plan::Merge { inputs, .. } => over("union all (ordered)", &inputs.each_ref()),
+            Plan::Limit { input, .. } => over("limit", &[input]),
+            Plan::Distinct { input, is_streaming: true, .. } => {
+                over("distinct (streaming)", &[input])
             }
-            Self::Apply { input, items } => {
-                line(out, depth, "apply");
-                input.explain(next, out);
-                for plan in items.iter().filter_map(|item| item.plan()) {
-                    plan.explain_correlated(next, out);
+            Plan::Distinct { input, .. } => over("distinct (hash)", &[input]),
+            Plan::SetOp { kind, all, left, right } => over(&kind.name(*all), &[left, right]),
+            Plan::Shared { number, plan, .. } => match &**plan {
+                Plan::Values(rows) if rows.is_empty() => {
+                    over(&format!("rows of WITH query {number}"), &[])
                 }
+                plan => over(&format!("rows of WITH query {number}, read once"), &[plan]),
+            },
+            Plan::Apply { input, items } => {
+                let subqueries = items.iter().filter_map(|item| item.plan());
+                over("apply", &Vec::from_iter([&**input].into_iter().chain(subqueries)))
             }
+        }
+    }
+
+    fn join(self, join: &Join) -> Operator {
+        let (name, lookup_slot) = match &join.strategy {
+            JoinStrategy::Apply(_) => ("apply join", self.lookup_slot),
+            JoinStrategy::Lookup { slot, .. } => ("lookup join", Some(*slot)),
+            JoinStrategy::Merge(_) => ("merge join", self.lookup_slot),
+            JoinStrategy::Hash if join.keys.is_empty() => ("cross join", self.lookup_slot),
+            JoinStrategy::Hash => ("hash join", self.lookup_slot),
+        };
+        let name = match join.kind {
+            JoinKind::Inner => name.to_owned(),
+            kind => format!("{name} ({})", kind.name()),
+        };
+        let right = Self { lookup_slot, ..self }.plan(&join.right, ParentWork::Nothing);
+        let mut inputs = vec![self.plan(&join.left, ParentWork::Nothing), right];
+        let subqueries =
+            join.subquery_filter.iter().flat_map(|(items, _)| items).filter_map(|it| it.plan());
+        inputs.extend(subqueries.map(|plan| self.plan(plan, ParentWork::Nothing)));
+        Operator::new(name, inputs)
+    }
+
+    fn scan(self, scan: &Scan, parent: ParentWork) -> Operator {
+        let primary = format!("{}@{}", scan.table.name, scan.table.primary.name);
+        let mut operator = match &scan.access {
+            Access::Union(branches) => {
+                let branch =
+                    |it: &Scan| self.profiled(self.scan(it, ParentWork::Count), it.address());
+                Operator::new("index union", branches.iter().map(branch).collect())
+                    .with("table", primary)
+            }
+            _ if scan.is_index_join() => {
+                let entries = self.profiled(self.index_read(scan), scan.entries_address());
+                Operator::new("index join", vec![entries]).with("table", primary)
+            }
+            _ => self.index_read(scan),
+        };
+        if scan.filter.is_some() {
+            operator = operator.with("filter", "on each row");
+        }
+        let estimate = scan.estimated_rows.filter(|_| !self.is_lookup(scan));
+        operator.details.extend(estimate.map(Detail::estimate));
+        let pushed = if self.pushes_down { pushed_work(scan, parent) } else { Vec::new() };
+        if pushed.is_empty() { operator } else { operator.with("pushed down", pushed.join(", ")) }
+    }
+
+    fn is_lookup(self, scan: &Scan) -> bool {
+        scan.constraint.slot().zip(self.lookup_slot).is_some_and(|(own, keys)| own == keys)
+    }
+
+    /// Describes the read of a scan's index.
+    fn index_read(self, scan: &Scan) -> Operator {
+        let index = scan.index().map_or(&scan.table.primary.name, |it| &it.layout.desc.name);
+        let partial =
+            scan.index().filter(|it| it.predicate.is_some()).map_or("", |_| " (partial index)");
+        let spans = match scan.limit {
+            _ if scan.needs_one_row_per_span => "first row for each of the join keys".to_owned(),
+            _ if self.is_lookup(scan) => "lookups by the join keys".to_owned(),
+            Some(_) if scan.constraint.is_full() => "LIMITED SCAN".to_owned(),
+            _ => scan.constraint.describe(scan.key_space()),
+        };
+        let mut operator =
+            Operator::new(if scan.order.reverse { "revscan" } else { "scan" }, Vec::new())
+                .with("table", format!("{}@{index}{partial}", scan.table.name))
+                .with("spans", spans);
+        if let Some(partitions @ 2..) = scan.index().map(|it| it.layout.prefixes.len()) {
+            let pruned = if scan.partition_constraint.is_some() { "at most " } else { "" };
+            operator = operator.with("fan-out", format!("{pruned}{partitions} partition(s)"));
+        }
+        if scan.constraint.fans_out() {
+            let values = scan.table.primary.partitioning.prefixes.len();
+            let columns = scan.table.column_names(scan.table.implicit_key());
+            operator =
+                operator.with("fan-out", format!("{values} partition value(s) of ({columns})"));
+        }
+        if scan.tries_local_first() {
+            operator = operator.with("locality optimized", "local partitions first");
+        }
+        match (scan.order.is_merged, scan.order.moves_nulls) {
+            (false, false) => operator,
+            (true, false) => operator.with("order", "spans merged"),
+            (false, true) => operator.with("order", "NULLs moved"),
+            (true, true) => operator.with("order", "spans merged, NULLs moved"),
         }
     }
 }
 
-impl QueryPlan {
-    fn explain(&self, depth: usize, out: &mut Output<'_>) {
-        self.root.explain(depth, out);
-        explain_slots(&self.slots, depth, out);
-    }
-}
-
-fn explain_slots(slots: &[SlotPlan], depth: usize, out: &mut Output<'_>) {
-    for (i, slot) in slots.iter().enumerate() {
-        line(out, depth, &format!("subquery {}", i + 1));
-        slot.plan.explain(depth + 1, out);
-    }
-}
-
-impl StatementPlan {
-    /// Returns the lines of the EXPLAIN output.
-    pub fn explain(&self, profile: Option<&Profile>) -> Vec<String> {
-        let lines = vec!["distribution: local".to_owned(), String::new()];
-        let mut out = Output { lines, profile, parent: ParentWork::Nothing, is_correlated: false };
-        self.explain_at(0, &mut out);
-        out.lines
-    }
-
-    fn explain_at(&self, depth: usize, out: &mut Output<'_>) {
-        match self {
-            Self::Query(query) => query.explain(depth, out),
-            Self::Insert(insert) => {
-                line(out, depth, "insert");
-                detail(out, depth, &format!("into: {}", insert.table.name));
-                insert.query.explain(depth + 1, out);
-            }
-            Self::Update(update) => {
-                line(out, depth, "update");
-                detail(out, depth, &format!("table: {}", update.table.name));
-                update.query.explain(depth + 1, out);
-            }
-            Self::Delete(delete) => {
-                line(out, depth, "delete");
-                detail(out, depth, &format!("from: {}", delete.table.name));
-                delete.query.explain(depth + 1, out);
-            }
-            Self::Staged(staged) => {
-                for part in &staged.parts {
-                    if let Some(number) = part.number {
-                        line(out, depth, &format!("WITH query {number}"));
-                    }
-                    let depth = depth + usize::from(part.number.is_some());
-                    part.plan.explain_at(depth, out);
-                    explain_slots(&part.slots, depth, out);
-                }
-            }
-            Self::Explain(lines) => out.lines.extend(lines.iter().cloned()),
-            Self::ExplainAnalyze(plan) => plan.explain_at(depth, out),
-            Self::Utility => line(out, depth, "utility statement"),
+/// Returns the work of a node that its input can push down. `parent` is that of its own parent.
+fn work_for_input(plan: &Plan, parent: ParentWork) -> ParentWork {
+    match plan {
+        Plan::Limit { limit: Some(_), .. } => ParentWork::Limit,
+        Plan::Project { .. } if parent == ParentWork::Limit => ParentWork::Limit,
+        Plan::Aggregate { grouping: Grouping::CountKeys, .. } => ParentWork::Count,
+        // The groups under a LIMIT are read row by row.
+        Plan::Aggregate { grouping: Grouping::Streaming, groups, .. }
+            if parent == ParentWork::Limit && !groups.is_empty() =>
+        {
+            ParentWork::Nothing
         }
+        Plan::Aggregate { input, groups, aggs, .. } => {
+            let Plan::Scan(scan) = &**input else { return ParentWork::Nothing };
+            let pushdown = scan.pushdown(Some(Aggregation { groups, aggs }));
+            let is_pushed = pushdown.is_some_and(|it| it.aggregation.is_some());
+            if is_pushed { ParentWork::Aggregation } else { ParentWork::Nothing }
+        }
+        _ => ParentWork::Nothing,
     }
+}
+
+fn pushed_work(scan: &Scan, parent: ParentWork) -> Vec<&'static str> {
+    let mut parts = Vec::new();
+    if let Some(pushdown) = scan.pushdown(None).filter(|_| parent != ParentWork::Count) {
+        let has_filter = !pushdown.conditions.is_empty();
+        let filter = if pushdown.has_whole_filter { "filter" } else { "part of the filter" };
+        parts.extend(has_filter.then_some(filter));
+        parts.extend(pushdown.projection.map(|_| "columns"));
+        let can_limit = has_filter && pushdown.has_whole_filter && scan.lock.is_none();
+        parts.extend((can_limit && parent == ParentWork::Limit).then_some("limit"));
+    }
+    parts.extend((parent == ParentWork::Aggregation).then_some("aggregation"));
+    parts
 }

@@ -1,5 +1,4 @@
-//! Conditions that follow from other conditions: the predicates of partial indexes, and the ranges
-//! of LIKE patterns.
+//! Conditions that follow from other conditions, such as the predicates of partial indexes.
 
 use crdb_sql_expr::{CmpOp, Expr};
 use crdb_value::Datum;
@@ -9,7 +8,21 @@ pub(crate) fn implies(conditions: &[Expr], predicate: &Expr) -> bool {
     match predicate {
         _ if conditions.contains(predicate) => true,
         Expr::And(a, b) => implies(conditions, a) && implies(conditions, b),
-        Expr::Or(a, b) => implies(conditions, a) || implies(conditions, b),
+        Expr::Or(a, b) if implies(conditions, a) || implies(conditions, b) => true,
+        // An OR of equalities is simplified to a list in a query, but not in an index.
+        Expr::Or(..) => conditions.iter().any(|condition| match condition {
+            Expr::InList { expr, list, negated: false } => list.iter().all(|value| {
+                implies(&[Expr::compare(CmpOp::Eq, (**expr).clone(), value.clone())], predicate)
+            }),
+            _ => false,
+        }),
+        // The same holds for a NOT.
+        Expr::Not(e) if matches!(**e, Expr::Compare(..)) => match &**e {
+            Expr::Compare(op, a, b) => {
+                implies(conditions, &Expr::Compare(op.negated(), a.clone(), b.clone()))
+            }
+            _ => false,
+        },
         Expr::IsNull(value, true) => conditions.iter().any(|it| rejects_null(it, value)),
         _ => conditions.iter().any(|condition| is_narrower(condition, predicate)),
     }
@@ -22,6 +35,9 @@ fn rejects_null(condition: &Expr, value: &Expr) -> bool {
         Expr::InList { expr, .. } | Expr::Quantified { left: expr, all: false, .. } => {
             **expr == *value
         }
+        Expr::InSlot { left, op: CmpOp::Eq, all: false, .. } => left.contains(value),
+        Expr::And(..) => condition.and_operands().iter().any(|it| rejects_null(it, value)),
+        Expr::Or(..) => condition.or_operands().iter().all(|it| rejects_null(it, value)),
         _ => condition == value,
     }
 }
@@ -63,30 +79,4 @@ fn is_narrower(condition: &Expr, predicate: &Expr) -> bool {
         _ => false,
     };
     value == other && given.iter().all(|given| bounds.iter().any(|bound| follows(given, bound)))
-}
-
-/// Returns the bounds that follow from `value LIKE 'prefix%'`, and none for any other condition.
-pub(super) fn pattern_bounds(condition: &Expr) -> Vec<Expr> {
-    let (value, pattern, escape) = match condition {
-        Expr::Call(function, args) if function.0.name == "like" => match args.as_slice() {
-            [value, Expr::Const(Datum::Text(pattern)), Expr::Const(Datum::Text(escape))] => {
-                (value, pattern, escape)
-            }
-            _ => return Vec::new(),
-        },
-        _ => return Vec::new(),
-    };
-    let is_literal = |c: &char| !matches!(c, '%' | '_') && !escape.contains(*c);
-    let mut prefix: String = pattern.chars().take_while(is_literal).collect();
-    let bound = |op, text: &str| {
-        Expr::Compare(op, Box::new(value.clone()), Box::new(Expr::Const(Datum::text(text))))
-    };
-    let mut bounds = vec![bound(CmpOp::GtEq, &prefix)];
-    let Some(last) = prefix.pop() else { return Vec::new() };
-    // Strings compare by their UTF-8 bytes, which is the order of code points.
-    if let Some(next) = char::from_u32(u32::from(last) + 1) {
-        prefix.push(next);
-        bounds.push(bound(CmpOp::Lt, &prefix));
-    }
-    bounds
 }

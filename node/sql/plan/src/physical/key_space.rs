@@ -6,6 +6,8 @@ use crdb_keys::{Span, layout};
 use crdb_sql_catalog::{IndexLayout, KeyColumn, RowPartitions, TableDesc};
 use crdb_sql_expr::Expr;
 
+use super::padding::Padding;
+
 /// A secondary index with its expressions analyzed. They read a row of the table.
 #[derive(Debug)]
 pub struct IndexPlan {
@@ -19,17 +21,17 @@ pub struct IndexPlan {
 
 /// The keys of an index: one of several prefixes, followed by the key columns.
 #[derive(Clone, Copy)]
-pub(super) struct KeySpace<'a> {
-    pub(super) table: &'a TableDesc,
+pub(crate) struct KeySpace<'a> {
+    pub(crate) table: &'a TableDesc,
     /// The secondary index, or `None` for the primary index.
-    pub(super) index: Option<&'a IndexPlan>,
+    pub(crate) index: Option<&'a IndexPlan>,
     /// Whether the implicit columns of the primary index count as part of the prefix.
-    pub(super) fans_out: bool,
+    pub(crate) fans_out: bool,
 }
 
 impl<'a> KeySpace<'a> {
     /// Returns the prefixes in key order.
-    pub(super) fn prefixes(self) -> Vec<Vec<u8>> {
+    pub(crate) fn prefixes(self) -> Vec<Vec<u8>> {
         match self.index {
             Some(index) => index.layout.prefixes.clone(),
             None if self.fans_out => self.table.declared_key_prefixes(),
@@ -37,7 +39,7 @@ impl<'a> KeySpace<'a> {
         }
     }
 
-    pub(super) fn prefix_count(self) -> usize {
+    pub(crate) fn prefix_count(self) -> usize {
         match self.index {
             Some(index) => index.layout.prefixes.len(),
             None if self.fans_out => self.table.primary.partitioning.prefixes.len(),
@@ -46,7 +48,7 @@ impl<'a> KeySpace<'a> {
     }
 
     /// Returns the key columns that follow a prefix.
-    pub(super) fn columns(self) -> &'a [KeyColumn] {
+    pub(crate) fn columns(self) -> &'a [KeyColumn] {
         match self.index {
             Some(index) => &index.layout.key,
             None if self.fans_out => self.table.declared_key(),
@@ -55,7 +57,7 @@ impl<'a> KeySpace<'a> {
     }
 
     /// Returns the value of each key column as an expression over the table's row.
-    pub(super) fn key(self) -> Vec<Expr> {
+    pub(crate) fn key(self) -> Vec<Expr> {
         let computed = |column: usize| {
             self.index?.expressions.get(column.checked_sub(self.table.columns.len())?).cloned()
         };
@@ -63,8 +65,15 @@ impl<'a> KeySpace<'a> {
         columns.map(|part| computed(part.column).unwrap_or(Expr::Column(part.column))).collect()
     }
 
+    /// Returns the width of a key column, if it is a `char(n)`.
+    pub(crate) fn padding(self, key: &Expr) -> Option<Padding> {
+        let Expr::Column(at) = key else { return None };
+        let spec = self.table.columns.get(*at)?.spec;
+        Some(Padding::of(spec, spec.ty)).filter(|it| matches!(it, Padding::Fixed(_)))
+    }
+
     /// Returns the span of the whole index.
-    pub(super) fn span(self) -> Span {
+    pub(crate) fn span(self) -> Span {
         let id = self.index.map_or(self.table.primary.id, |index| index.layout.desc.id);
         layout::index_span(self.table.id, id)
     }

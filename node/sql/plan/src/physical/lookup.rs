@@ -1,15 +1,14 @@
-//! Key spans for lookup joins, which read only the rows that match the other input.
+//! Key spans for given values of some columns: those of a foreign key, or of a hash join's table.
 
 use crdb_keys::{Span, encoding as prim, layout};
 use crdb_sql_catalog::encoding::encode_key_datum;
 use crdb_sql_expr::Expr;
 use crdb_value::{Datum, Row};
 
-use super::constraint::sort_and_dedup;
 use super::key_space::KeySpace;
 use super::{Padding, Scan};
 
-/// The mapping from a lookup join's values to key spans of a table.
+/// The mapping from values to key spans of a table.
 #[derive(Debug)]
 pub struct KeyLookup {
     /// For each leading key column, the index of its value among the join's values.
@@ -31,7 +30,7 @@ impl KeyLookup {
     }
 
     /// Returns the keys that the lookup reads, and the number of their columns that it fixes.
-    pub(super) fn key_space<'a>(&self, scan: &'a Scan) -> (KeySpace<'a>, usize) {
+    pub(crate) fn key_space<'a>(&self, scan: &'a Scan) -> (KeySpace<'a>, usize) {
         (KeySpace { fans_out: self.fans_out, ..scan.key_space() }, self.value_indexes.len())
     }
 
@@ -76,9 +75,9 @@ impl KeyLookup {
             Span::point(key)
         });
         if self.value_indexes.iter().any(|at| padding.get(*at) == Some(&Padding::Variable)) {
-            return sort_and_dedup(merge_ranges(spans), scan.reverse);
+            return sort_and_dedup(merge_ranges(spans), scan.order.reverse);
         }
-        sort_and_dedup(spans, scan.reverse)
+        sort_and_dedup(spans, scan.order.reverse)
     }
 }
 
@@ -104,4 +103,14 @@ fn merge_ranges(spans: impl Iterator<Item = Span>) -> Vec<Span> {
         }
     }
     merged
+}
+
+fn sort_and_dedup(spans: impl IntoIterator<Item = Span>, reverse: bool) -> Vec<Span> {
+    let mut spans: Vec<Span> = spans.into_iter().collect();
+    spans.sort();
+    spans.dedup();
+    if reverse {
+        spans.reverse();
+    }
+    spans
 }

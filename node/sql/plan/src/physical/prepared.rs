@@ -1,7 +1,7 @@
 //! Prepared statements, and the description of their result columns.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crdb_settings::Dialect;
@@ -40,6 +40,8 @@ pub struct PlanSettings {
     pub database: String,
     pub search_path: Arc<SearchPath>,
     pub dialect: Dialect,
+    /// Whether `enable_optimizer` is off.
+    pub runs_as_written: bool,
     /// Constants are folded during analysis, and some text forms depend on this and the next
     /// fields.
     pub zone: String,
@@ -57,6 +59,17 @@ pub struct CachedPlan {
     pub settings: Arc<PlanSettings>,
     pub statement: StatementPlan,
     pub tables: PlanTables,
+    pub parameters: ParameterUse,
+}
+
+/// The influence of the parameters' values on the best plan of a statement.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ParameterUse {
+    /// None, or too little to pay for planning again.
+    #[default]
+    Negligible,
+    /// Some values may have a much cheaper plan.
+    Decisive,
 }
 
 /// The tables that a plan uses, and the privileges that it needs.
@@ -126,6 +139,8 @@ pub struct Prepared {
     pub sent: Option<Arc<str>>,
     /// Whether `plan` is of another catalog version than `param_types`.
     pub is_replanned: AtomicBool,
+    /// The number of executions that were planned for their parameters.
+    pub custom_plans: AtomicU64,
     /// Set by the first execution.
     pub fingerprint: OnceLock<Arc<Fingerprint>>,
 }

@@ -34,6 +34,9 @@ impl Scan {
     ) -> Option<ScanPushdown<'p>> {
         // With a limit of its own, a scan reads few rows, or must not look past those it locks.
         if self.limit.is_some()
+            || self.is_repeated
+            || self.order.is_merged
+            || self.needs_one_row_per_span
             || self.lock.is_some_and(|lock| lock.wait != LockWait::Block)
             || matches!(self.access, Access::Union(_))
             || self.constraint.is_point_lookup(self.key_space())

@@ -7,8 +7,9 @@ use crdb_sql_catalog::{TableDesc, entry_prefix};
 use crdb_sql_expr::{EvalCtx, Expr};
 use crdb_value::Result;
 
+use super::constraint::{Constraint, Lane, Point};
 use super::key_space::{IndexPlan, KeySpace};
-use super::{Constraint, Point, RowLock};
+use super::row_lock::RowLock;
 
 /// The index that a query names for a table.
 #[derive(Clone, Debug)]
@@ -28,12 +29,28 @@ pub enum Access {
     Union(Vec<Scan>),
 }
 
+/// The order in which a scan reads its keys.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ScanOrder {
+    pub reverse: bool,
+    /// Whether the NULLs of the first key column without listed values go to the other end.
+    pub moves_nulls: bool,
+    /// Whether the keys under all partitions and listed values are merged by their remainder.
+    pub is_merged: bool,
+}
+
+/// The keys that a scan reads.
+pub struct ScanSpans {
+    /// Groups of disjoint spans, all in the scan's order.
+    pub groups: Vec<Vec<Lane>>,
+    /// Whether the spans are as narrow as planned. They are not if a subquery has too many rows.
+    pub is_exact: bool,
+}
+
 /// A scan of a table.
 #[derive(Clone, Debug)]
 pub struct Scan {
     pub table: Arc<TableDesc>,
-    /// The table's name or alias, for `FOR UPDATE OF`.
-    pub(crate) alias: String,
     /// The maximum number of keys that the constraint's lists may expand to.
     pub(crate) points: usize,
     pub lock: Option<RowLock>,
@@ -43,27 +60,29 @@ pub struct Scan {
     pub conditions: Vec<Expr>,
     /// Those of `conditions` that come from policies, or `None` if no policy applies.
     pub policy: Option<Arc<[Expr]>>,
-    /// Whether the privileges and policies for locking its rows are part of the plan.
-    pub(crate) is_lockable: bool,
     /// The public secondary indexes.
     pub indexes: Vec<Arc<IndexPlan>>,
     pub hint: Option<IndexHint>,
-    /// Whether the planner has chosen `access`.
-    pub(super) is_planned: bool,
-    /// Whether the order of its rows takes the place of a sort.
-    pub(crate) keeps_order: bool,
     pub access: Access,
     /// The constraint on the key of the index in `access`.
     pub constraint: Constraint,
     /// A constraint on the primary key, which limits the partitions of a secondary index to read.
-    pub(super) partition_constraint: Option<Constraint>,
+    pub(crate) partition_constraint: Option<Constraint>,
     /// The spans of the partitions whose leases belong in the gateway's region, sorted.
     pub local_spans: Arc<[Span]>,
     /// The residual condition, checked on each row.
     pub filter: Option<Expr>,
-    pub reverse: bool,
+    pub order: ScanOrder,
     /// The maximum number of rows that the operators above consume.
     pub limit: Option<Expr>,
+    /// Whether it only has to show which of its spans have a row.
+    pub needs_one_row_per_span: bool,
+    /// Whether it runs again for each row of an outer query, so that its rows are worth caching.
+    pub is_repeated: bool,
+    /// Whether some of the table's leases belong in another region than the gateway's.
+    pub is_remote: bool,
+    /// The estimated number of rows, if the table has statistics.
+    pub(crate) estimated_rows: Option<f64>,
 }
 
 impl Scan {
@@ -71,24 +90,24 @@ impl Scan {
     pub fn new(table: &Arc<TableDesc>, points: usize) -> Self {
         Self {
             table: Arc::clone(table),
-            alias: table.name.clone(),
             points,
             lock: None,
             needed: vec![false; table.columns.len()],
             conditions: Vec::new(),
             policy: None,
-            is_lockable: false,
             indexes: Vec::new(),
             hint: None,
-            is_planned: false,
-            keeps_order: false,
             access: Access::Primary,
             constraint: Constraint::default(),
             partition_constraint: None,
             local_spans: Arc::default(),
             filter: None,
-            reverse: false,
+            order: ScanOrder::default(),
             limit: None,
+            needs_one_row_per_span: false,
+            is_repeated: false,
+            is_remote: false,
+            estimated_rows: None,
         }
     }
 
@@ -97,7 +116,7 @@ impl Scan {
         if let Access::Index(index) = &self.access { Some(index) } else { None }
     }
 
-    pub(super) fn key_space(&self) -> KeySpace<'_> {
+    pub(crate) fn key_space(&self) -> KeySpace<'_> {
         KeySpace { table: &self.table, index: self.index(), fans_out: self.constraint.fans_out() }
     }
 
@@ -110,6 +129,11 @@ impl Scan {
     /// Whether the scan reads a secondary index and then looks up the rows.
     pub fn is_index_join(&self) -> bool {
         self.index().is_some_and(|index| !self.is_covered_by(index))
+    }
+
+    /// Whether its keys come from a join or a subquery, so that its spans are many and short.
+    pub fn is_lookup(&self) -> bool {
+        self.constraint.slot().is_some()
     }
 
     /// Whether the scan reads all of one index.
@@ -136,23 +160,39 @@ impl Scan {
         }
     }
 
-    /// Returns the disjoint spans to read, in the scan's direction.
-    pub fn spans(&self, ctx: &EvalCtx<'_>) -> Result<Vec<Span>> {
+    /// Returns the spans to read.
+    pub fn spans(&self, ctx: &EvalCtx<'_>) -> Result<ScanSpans> {
         let mut space = self.key_space();
-        let mut spans = self.constraint.spans(space, ctx, self.reverse)?;
-        if let (Some(index), Some(constraint)) = (space.index, &self.partition_constraint)
-            && !self.constraint.is_full()
-        {
+        let is_arranged = self.order.moves_nulls || self.order.is_merged;
+        if self.constraint.is_full() && !is_arranged {
+            let lane = Lane { prefix_bytes: 0, span: space.span() };
+            return Ok(ScanSpans { groups: vec![vec![lane]], is_exact: true });
+        }
+        let (mut lanes, is_exact) = self.constraint.lanes(space, ctx)?;
+        let first_free = space.columns().get(self.constraint.listed_columns()).copied();
+        if let (Some(index), Some(constraint)) = (space.index, &self.partition_constraint) {
             space.index = None;
-            let rows = constraint.spans(space, ctx, false)?;
+            let (rows, _) = constraint.lanes(space, ctx)?;
             let mut ordinals: Vec<u64> =
-                rows.iter().flat_map(|it| index.partitions.ordinals_in(it)).collect();
+                rows.iter().flat_map(|it| index.partitions.ordinals_in(&it.span)).collect();
             ordinals.dedup();
             let prefix = |ordinal| entry_prefix(self.table.id, index.layout.desc.id, Some(ordinal));
             let prefixes: Vec<_> = ordinals.into_iter().map(prefix).collect();
-            spans.retain(|span| prefixes.iter().any(|prefix| span.start.starts_with(prefix)));
+            lanes.retain(|it| prefixes.iter().any(|prefix| it.span.start.starts_with(prefix)));
         }
-        Ok(spans)
+        let mut groups = match first_free.filter(|_| self.order.moves_nulls) {
+            Some(column) => {
+                let (low, high): (Vec<_>, Vec<_>) =
+                    lanes.iter().map(|it| it.split_at_nulls(column)).unzip();
+                [high, low].map(|half| half.into_iter().flatten().collect()).into()
+            }
+            None => vec![lanes],
+        };
+        if self.order.reverse {
+            groups.reverse();
+            groups.iter_mut().for_each(|group| group.reverse());
+        }
+        Ok(ScanSpans { groups, is_exact })
     }
 
     /// Whether a change of `columns` can move a row to a part of the scan that is still to be read.
@@ -168,14 +208,6 @@ impl Scan {
         read.iter().any(|column| columns.contains(column))
     }
 
-    /// Adds the conditions of policies to a new scan.
-    pub fn restrict(&mut self, conditions: Vec<Expr>) {
-        self.policy = Some(conditions.as_slice().into());
-        // SKIP LOCKED checks them again on the locked row, also those that an index has consumed.
-        conditions.iter().for_each(|it| self.need_columns_of(it));
-        self.add_conditions(conditions);
-    }
-
     /// Whether a conjunct of the filter comes from a policy.
     pub(super) fn is_policy_guard(&self, conjunct: &Expr) -> bool {
         let policy = self.policy.as_deref().unwrap_or_default();
@@ -188,7 +220,7 @@ impl Scan {
     }
 
     /// Sets the residual condition, and marks its columns as needed.
-    pub(super) fn set_filter(&mut self, mut conditions: Vec<Expr>) {
+    pub(crate) fn set_filter(&mut self, mut conditions: Vec<Expr>) {
         if let Some(policy) = &self.policy {
             // The policies come first. NULL has to end the evaluation too, as false does.
             let guards = conditions
@@ -201,7 +233,7 @@ impl Scan {
         self.filter = Expr::all_of(conditions);
     }
 
-    fn need_columns_of(&mut self, condition: &Expr) {
+    pub(crate) fn need_columns_of(&mut self, condition: &Expr) {
         let mut columns = Vec::new();
         condition.columns(&mut columns);
         for column in columns {

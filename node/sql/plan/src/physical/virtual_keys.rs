@@ -6,7 +6,7 @@ use crdb_sql_catalog::VirtualDesc;
 use crdb_sql_expr::{CmpOp, EvalCtx, Expr};
 use crdb_value::Datum;
 
-use super::{JoinKind, Plan};
+use super::{JoinKind, JoinStrategy, Plan};
 
 /// A condition that a key column of a virtual table equals one of some values.
 pub struct KeyCondition<'a> {
@@ -59,11 +59,13 @@ impl Plan {
             Self::Filter { input, .. } => {
                 matches!(**input, Self::Virtual(_)) && input.is_virtual_key(column)
             }
-            Self::Join(join) => match (column.checked_sub(join.left_width), join.kind) {
-                (None, JoinKind::Inner | JoinKind::Left) => join.left.is_virtual_key(column),
-                (Some(at), JoinKind::Inner | JoinKind::Right) => join.right.is_virtual_key(at),
-                _ => false,
-            },
+            Self::Join(join) if join.strategy == JoinStrategy::Hash => {
+                let Some(column) = join.output.get(column).copied() else { return false };
+                match column.checked_sub(join.left_width) {
+                    None => !join.kind.keeps_right() && join.left.is_virtual_key(column),
+                    Some(at) => !join.kind.keeps_left() && join.right.is_virtual_key(at),
+                }
+            }
             _ => false,
         })
     }
@@ -81,9 +83,13 @@ impl Plan {
             | Self::Aggregate { input, .. }
             | Self::Distinct { input, .. }
             | Self::Sort { input, .. } => input.lists_few_objects(),
-            Self::LateralJoin(join) => join.left.lists_few_objects(),
             Self::Join(join) => match join.kind {
-                JoinKind::Left => join.left.lists_few_objects(),
+                _ if matches!(join.strategy, JoinStrategy::Apply(_)) => {
+                    join.left.lists_few_objects()
+                }
+                JoinKind::Left | JoinKind::Semi | JoinKind::Anti | JoinKind::Mark => {
+                    join.left.lists_few_objects()
+                }
                 JoinKind::Right => join.right.lists_few_objects(),
                 JoinKind::Inner if !join.keys.is_empty() => {
                     join.left.lists_few_objects() || join.right.lists_few_objects()

@@ -92,6 +92,21 @@ impl Run {
     pub fn into_reader(self) -> RunReader {
         RunReader { run: self, buffer: Vec::new(), at: 0 }
     }
+
+    /// Whether a short run has `row`. It is read on the calling thread.
+    pub fn contains_blocking(&self, row: &[Datum]) -> Result<bool> {
+        let bytes =
+            self.blocks.iter().map(|it| it.read_blocking()).collect::<Result<Vec<_>>>()?.concat();
+        let mut input = bytes.as_slice();
+        for _ in 0..self.rows {
+            input = input.get(LENGTH_BYTES..).ok_or_else(corrupt)?;
+            take_varint(&mut input)?;
+            if self.codec.take_values(&mut input)? == row {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
 }
 
 /// A reader of a run, which drops each block once it has read it.

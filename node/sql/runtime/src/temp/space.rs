@@ -79,7 +79,15 @@ pub(super) struct Block {
 
 impl Block {
     pub(super) async fn read(&self) -> Result<Vec<u8>> {
-        let bytes = self.stored.read().await.map_err(|error| storage_error(&error))?;
+        self.count_read(self.stored.read().await)
+    }
+
+    pub(super) fn read_blocking(&self) -> Result<Vec<u8>> {
+        self.count_read(self.stored.read_blocking())
+    }
+
+    fn count_read(&self, read: io::Result<Vec<u8>>) -> Result<Vec<u8>> {
+        let bytes = read.map_err(|error| storage_error(&error))?;
         self.reservation.space.read.fetch_add(self.reservation.size, Ordering::Relaxed);
         Ok(bytes)
     }

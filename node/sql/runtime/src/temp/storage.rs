@@ -15,6 +15,9 @@ pub trait TempStorage: Send + Sync {
 pub trait TempBlock: Send + Sync {
     /// Returns the bytes that were written.
     fn read(&self) -> BoxFuture<'_, io::Result<Vec<u8>>>;
+
+    /// Like [`Self::read`], for the small blocks that an expression needs, since it cannot wait.
+    fn read_blocking(&self) -> io::Result<Vec<u8>>;
 }
 
 /// Temporary storage in memory, for tests and simulations.
@@ -33,5 +36,9 @@ struct MemoryBlock(Vec<u8>);
 impl TempBlock for MemoryBlock {
     fn read(&self) -> BoxFuture<'_, io::Result<Vec<u8>>> {
         Box::pin(ready(Ok(self.0.clone())))
+    }
+
+    fn read_blocking(&self) -> io::Result<Vec<u8>> {
+        Ok(self.0.clone())
     }
 }

@@ -68,7 +68,7 @@ pub fn local_to_utc(zone: &TimeZone, local_micros: i64) -> i64 {
     }
 }
 
-/// Parses the zone of a setting or of AT TIME ZONE. As in POSIX, a positive offset is west of UTC:
+/// Parses the zone of a setting. As in POSIX, a positive offset is west of UTC:
 /// `+01:00` and `UTC+1` are an hour behind it.
 pub fn parse_zone(text: &str) -> Option<TimeZone> {
     let text = text.trim();
@@ -86,7 +86,26 @@ pub fn parse_zone(text: &str) -> Option<TimeZone> {
 
 /// Parses the zone suffix of a literal. As in ISO 8601, a positive offset is east of UTC.
 fn literal_zone(text: &str) -> Option<TimeZone> {
-    parse_offset(text).map_or_else(|| parse_zone(text), |east| fixed_zone(east.into()))
+    parse_offset(text)
+        .map_or_else(|| parse_zone_or_abbreviation(text), |east| fixed_zone(east.into()))
+}
+
+/// The abbreviations that are not names of zones, with their minutes east of UTC. One that is used
+/// in several places has the meaning that PostgreSQL gives it.
+#[rustfmt::skip]
+const ABBREVIATIONS: &[(&str, i64)] = &[
+    ("ACDT", 630), ("ACST", 570), ("ADT", -180), ("AEDT", 660), ("AEST", 600), ("AKDT", -480),
+    ("AKST", -540), ("AST", -240), ("AWST", 480), ("BRST", -120), ("BRT", -180), ("BST", 60),
+    ("CDT", -300), ("CEST", 120), ("CST", -360), ("EAT", 180), ("EDT", -240), ("EEST", 180),
+    ("HKT", 480), ("IDT", 180), ("IST", 120), ("JST", 540), ("KST", 540), ("MDT", -360),
+    ("MSK", 180), ("NDT", -150), ("NST", -210), ("NZDT", 780), ("NZST", 720), ("PDT", -420),
+    ("PHT", 480), ("PKT", 300), ("PST", -480), ("SAST", 120), ("SGT", 480), ("WAT", 60),
+];
+
+/// Like [`parse_zone`], for literals and AT TIME ZONE, which also take abbreviations such as `PST`.
+pub fn parse_zone_or_abbreviation(text: &str) -> Option<TimeZone> {
+    let known = ABBREVIATIONS.iter().find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
+    known.map_or_else(|| parse_zone(text), |(_, minutes)| fixed_zone(minutes * 60))
 }
 
 /// Returns the fixed zone `seconds` east of UTC, or `None` beyond 26 hours.

@@ -15,7 +15,6 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::draft::Drafter;
 use crate::analyze::apply_options;
 use crate::analyze::column::{attach_sequence, needs_sequence, new_column, set_default};
-use crate::physical::is_volatile;
 
 fn state_error(message: String) -> SqlError {
     SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
@@ -113,7 +112,7 @@ impl Drafter<'_> {
         analyzer.needs.check(&self.info.env.rights)?;
         match default {
             None if column.generated.is_none() => {}
-            Some(default) if default.calls.is_empty() && !is_volatile(&default.value) => {
+            Some(default) if default.calls.is_empty() && !default.value.is_volatile() => {
                 let ctx = EvalCtx::new(self.info.env);
                 let value = default.value.eval(&ctx, &[])?;
                 column.missing = (!value.is_null()).then(|| encode_datum(&value));

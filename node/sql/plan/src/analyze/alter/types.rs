@@ -21,7 +21,6 @@ use crate::analyze::index::parse_stored;
 use crate::analyze::raw::{Raw, Unplanned, lower};
 use crate::analyze::scope::{Clause, Scope};
 use crate::analyze::table::make_key;
-use crate::physical::is_volatile;
 
 /// Whether every value of `from` is stored unchanged as a value of `to`.
 fn widens(from: TypeSpec, to: TypeSpec) -> bool {
@@ -100,7 +99,7 @@ impl Drafter<'_> {
         }
         let using = using.map(|e| with_qualified_types(info, catalog, database, e)).transpose()?;
         let mut expression = using.map_or_else(|| quote_ident(&old.name), |e| e.to_string());
-        if is_volatile(&lower(value)?) {
+        if lower(value)?.is_volatile() {
             let column = self.push_temporary_column(spec)?;
             let stored = std::mem::replace(&mut expression, quote_ident(&dropped_name(column)));
             let work = &mut self.draft.work;

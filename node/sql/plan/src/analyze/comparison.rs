@@ -1,0 +1,200 @@
+//! Analysis of comparisons: of values, of rows, and with lists.
+
+use crdb_sql_expr::CmpOp;
+use crdb_sql_expr::func::op;
+use crdb_sqlfront::ast;
+use crdb_value::cast::CastContext;
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
+
+use super::Analyzer;
+use super::raw::{Raw, SharedOperands, Typed, boolean};
+use super::scope::{Clause, Scope};
+
+pub(super) fn no_operator(name: &str, left: SqlType, right: SqlType, pos: ast::Pos) -> SqlError {
+    SqlError::new(
+        SqlState::UNDEFINED_FUNCTION,
+        format!("operator does not exist: {left} {name} {right}"),
+    )
+    .with_hint(
+        "No operator matches the given name and argument types. You might need to add explicit type \
+         casts.",
+    )
+    .with_position(pos.0)
+}
+
+impl Analyzer<'_> {
+    /// Coerces both operands to the type in which they are compared.
+    pub(super) fn coerce_for_comparison(
+        &mut self,
+        l: Typed,
+        r: Typed,
+        name: &str,
+        pos: ast::Pos,
+    ) -> Result<(Raw, Raw)> {
+        let (lt, rt) = (l.ty(), r.ty());
+        // Record comparison does not coerce fields, so their types must be equal.
+        if (lt, rt) == (SqlType::Record, SqlType::Record) {
+            let types = |it: &Typed| {
+                self.fields(it.clone())
+                    .map(|all| all.iter().map(|(_, it)| it.ty()).collect::<Vec<_>>())
+            };
+            if types(&l)? != types(&r)? {
+                return Err(SqlError::unsupported("comparing records whose fields differ in type")
+                    .with_position(pos.0));
+            }
+        }
+        let (l, r) = (self.coerce_to_char(l, rt)?, self.coerce_to_char(r, lt)?);
+        let ty = op::comparison_type(lt, rt).ok_or_else(|| no_operator(name, lt, rt, pos))?;
+        let left = self.coerce(l, TypeSpec::plain(ty), CastContext::Assignment);
+        let right = self.coerce(r, TypeSpec::plain(ty), CastContext::Assignment);
+        match (left, right) {
+            (Ok(l), Ok(r)) => Ok((l, r)),
+            (Err(e), _) | (_, Err(e)) => Err(e.with_position(pos.0)),
+        }
+    }
+
+    /// Types a literal or a `varchar` as `char(n)` if the other operand is one, so that trailing
+    /// spaces are ignored.
+    pub(super) fn coerce_to_char(&mut self, typed: Typed, other: SqlType) -> Result<Typed> {
+        if !matches!((typed.ty(), other), (SqlType::Unknown | SqlType::Varchar, SqlType::Bpchar)) {
+            return Ok(typed);
+        }
+        Ok(Typed::new(self.coerce_implicit(typed, other)?, other))
+    }
+
+    pub(super) fn compare(&mut self, op: CmpOp, l: Typed, r: Typed, pos: ast::Pos) -> Result<Raw> {
+        let (l, r) = self.coerce_for_comparison(l, r, op.as_str(), pos)?;
+        Ok(Raw::Compare(op, Box::new(l), Box::new(r)))
+    }
+
+    /// Analyzes a comparison of two rows, each a constructor or, beside one, a subquery. Returns
+    /// `None` for any other operands.
+    pub(super) fn row_comparison(
+        &mut self,
+        scope: &mut Scope,
+        (left, op, right): (&ast::Expr, CmpOp, &ast::Expr),
+        pos: ast::Pos,
+        clause: Clause,
+    ) -> Result<Option<Raw>> {
+        use ast::Expr::{Row, Subquery};
+        let has_columns = |query: &ast::Query| match &query.body {
+            ast::QueryBody::Select(it) => {
+                !matches!(it.items.as_slice(), [ast::SelectItem::Expr { .. }])
+            }
+            _ => true,
+        };
+        let mut shared = SharedOperands::default();
+        let (left, right) = match (left, right) {
+            (Row(left, _), Row(right, _)) => {
+                (self.exprs(scope, left, clause)?, self.exprs(scope, right, clause)?)
+            }
+            (Row(left, _), Subquery(query, _)) if has_columns(query) => {
+                let left = self.exprs(scope, left, clause)?;
+                let row = self.row_subquery(scope, query, clause)?;
+                (left, self.fields(shared.add(row))?.into_iter().map(|(_, it)| it).collect())
+            }
+            _ => return Ok(None),
+        };
+        // Only an ordering reads its operands twice.
+        let mut once =
+            |it| if matches!(op, CmpOp::Eq | CmpOp::NotEq) { it } else { shared.add(it) };
+        let left = left.into_iter().map(&mut once).collect();
+        let right = right.into_iter().map(&mut once).collect();
+        Ok(Some(shared.around(self.compare_rows(left, right, op, pos)?)))
+    }
+
+    /// Expands `(a, b) op (c, d)` into comparisons of the columns.
+    fn compare_rows(
+        &mut self,
+        left: Vec<Typed>,
+        right: Vec<Typed>,
+        op: CmpOp,
+        pos: ast::Pos,
+    ) -> Result<Raw> {
+        if left.len() != right.len() || left.is_empty() {
+            return Err(SqlError::syntax("unequal number of entries in row expressions")
+                .with_position(pos.0));
+        }
+        let pairs: Vec<(Typed, Typed)> = left.into_iter().zip(right).collect();
+        if matches!(op, CmpOp::Eq | CmpOp::NotEq) {
+            let mut all = Vec::new();
+            for (l, r) in pairs {
+                all.push(self.compare(CmpOp::Eq, l, r, pos)?);
+            }
+            let equal = Raw::all_of(all).unwrap_or(Raw::Const(Datum::Bool(true)));
+            return Ok(if op == CmpOp::Eq { equal } else { Raw::Not(Box::new(equal)) });
+        }
+        // a < c OR (a = c AND (b < d OR ..))
+        let strict = match op {
+            CmpOp::LtEq => CmpOp::Lt,
+            CmpOp::GtEq => CmpOp::Gt,
+            other => other,
+        };
+        let last = pairs.len() - 1;
+        let mut result = None;
+        for (i, (l, r)) in pairs.into_iter().enumerate().rev() {
+            let here =
+                self.compare(if i == last { op } else { strict }, l.clone(), r.clone(), pos)?;
+            result = Some(match result {
+                None => here,
+                Some(rest) => {
+                    let equal = self.compare(CmpOp::Eq, l, r, pos)?;
+                    let tail = Raw::And(Box::new(equal), Box::new(rest));
+                    Raw::Or(Box::new(here), Box::new(tail))
+                }
+            });
+        }
+        result.ok_or_else(|| SqlError::internal("an empty row comparison"))
+    }
+
+    pub(super) fn in_list(
+        &mut self,
+        scope: &mut Scope,
+        e: &ast::Expr,
+        list: &[ast::Expr],
+        negated: bool,
+        pos: ast::Pos,
+        clause: Clause,
+    ) -> Result<Typed> {
+        if let ast::Expr::Row(left, _) = e {
+            let mut any: Option<Raw> = None;
+            for item in list {
+                let ast::Expr::Row(right, _) = item else {
+                    return Err(SqlError::syntax("a row can only be in a list of rows")
+                        .with_position(pos.0));
+                };
+                let (left, right) =
+                    (self.exprs(scope, left, clause)?, self.exprs(scope, right, clause)?);
+                let equal = self.compare_rows(left, right, CmpOp::Eq, pos)?;
+                any = Some(match any {
+                    None => equal,
+                    Some(old) => Raw::Or(Box::new(old), Box::new(equal)),
+                });
+            }
+            let any = any.unwrap_or(Raw::Const(Datum::Bool(false)));
+            return Ok(boolean(if negated { Raw::Not(Box::new(any)) } else { any }));
+        }
+        let value = self.expr(scope, e, clause)?;
+        let mut items = self.exprs(scope, list, clause)?;
+        let mut ty = value.ty();
+        // Untyped literals take the common type of the other operands.
+        for item in items.iter().filter(|item| item.ty() != SqlType::Unknown) {
+            ty = op::comparison_type(ty, item.ty())
+                .ok_or_else(|| no_operator("=", value.ty(), item.ty(), pos))?;
+        }
+        let others = value.ty();
+        let value = match items.iter().all(|it| it.ty() == SqlType::Bpchar) {
+            true => self.coerce_to_char(value, SqlType::Bpchar)?,
+            false => value,
+        };
+        items = items.into_iter().map(|i| self.coerce_to_char(i, others)).collect::<Result<_>>()?;
+        ty = op::comparison_type(ty, SqlType::Unknown).unwrap_or(ty);
+        let to = TypeSpec::plain(ty);
+        let expr = self.coerce(value, to, CastContext::Assignment)?;
+        let list = items
+            .into_iter()
+            .map(|item| self.coerce(item, to, CastContext::Assignment))
+            .collect::<Result<_>>()?;
+        Ok(boolean(Raw::InList { expr: Box::new(expr), list, negated }))
+    }
+}

@@ -1,0 +1,39 @@
+//! Analysis of EXPLAIN.
+
+use crdb_sqlfront::ast;
+use crdb_value::{Result, SqlError, SqlType};
+
+use super::Analyzer;
+use super::write::Output;
+use crate::physical::{Column, Explain, ExplainFormat, StatementPlan};
+
+impl Analyzer<'_> {
+    pub(super) fn explain(&mut self, explain: &ast::Explain) -> Result<Output> {
+        let has = |option: &str| explain.options.iter().any(|it| it == option);
+        let format = if has("FORMAT JSON") || has("JSON") {
+            ExplainFormat::Json
+        } else {
+            ExplainFormat::Text
+        };
+        if has("REWRITES") && (explain.analyze || format == ExplainFormat::Json) {
+            return Err(SqlError::unsupported("EXPLAIN (REWRITES) with ANALYZE or FORMAT JSON"));
+        }
+        self.trace = has("REWRITES").then(Vec::new);
+        let (plan, _) = self.statement(&explain.statement)?;
+        let ty = if format == ExplainFormat::Json { SqlType::Jsonb } else { SqlType::Text };
+        let mut explained = |plan| Box::new(Explain { plan, format, rewrites: self.trace.take() });
+        let plan = match plan {
+            // The session puts the named statement in its place.
+            plan if matches!(*explain.statement, ast::Statement::Execute(_)) => plan,
+            plan if !explain.analyze => StatementPlan::Explain(explained(plan)),
+            StatementPlan::Utility
+            | StatementPlan::Explain(_)
+            | StatementPlan::ExplainAnalyze(_) => {
+                return Err(SqlError::unsupported("EXPLAIN ANALYZE of this statement")
+                    .with_hint("It takes a query, INSERT, UPSERT, UPDATE or DELETE."));
+            }
+            plan => StatementPlan::ExplainAnalyze(explained(plan)),
+        };
+        Ok((plan, Some(vec![Column::new("info", ty)])))
+    }
+}

@@ -1,0 +1,209 @@
+//! Analysis of joins, and of the cross product of the items of a FROM clause.
+
+use crdb_sql_expr::CmpOp;
+use crdb_sqlfront::ast;
+use crdb_value::cast::CastContext;
+use crdb_value::{Result, SqlError, SqlState, TypeSpec};
+
+use super::Analyzer;
+use super::raw::{Raw, Typed, lower, needs_apply};
+use super::scope::{Clause, OuterQuery, Scope, ScopeColumn};
+use super::types::common_type;
+use crate::logical::{Join, Node, Op};
+use crate::physical::JoinKind;
+
+/// Fails if both sides have a table of the same name.
+pub(super) fn check_aliases(left: &Scope, right: &Scope) -> Result<()> {
+    for r in &right.columns {
+        let Some(table) = &r.table else { continue };
+        let twice = left.columns.iter().any(|l| {
+            l.table.as_ref() == Some(table)
+                && (l.schema.is_none() || r.schema.is_none() || l.schema == r.schema)
+        });
+        if twice {
+            return Err(SqlError::new(
+                SqlState::DUPLICATE_ALIAS,
+                format!("table name \"{table}\" specified more than once"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+impl Analyzer<'_> {
+    /// Plans the cross product of the items of a FROM clause.
+    pub(super) fn from(&mut self, members: &[ast::TableExpr]) -> Result<(Node, Scope)> {
+        let Some((first, others)) = members.split_first() else { return Ok(Default::default()) };
+        let (mut plan, mut scope) = self.table_expr(first)?;
+        for member in others {
+            let (join, right) = self.cross_join(plan, &mut scope, member)?;
+            plan = join.into();
+            scope.columns.extend(right.columns);
+        }
+        Ok((plan, scope))
+    }
+
+    /// Joins an item to `left`, which it may read if it is LATERAL or a function. Returns the join
+    /// and the item's scope.
+    fn cross_join(
+        &mut self,
+        left: Node,
+        scope: &mut Scope,
+        member: &ast::TableExpr,
+    ) -> Result<(Join, Scope)> {
+        let may_read_left = matches!(
+            member,
+            ast::TableExpr::Subquery { lateral: true, .. } | ast::TableExpr::Function(_)
+        );
+        if may_read_left {
+            let clause = Clause::Plain("FROM");
+            self.outer_queries.push(OuterQuery {
+                scope: std::mem::take(scope),
+                correlated: false,
+                clause,
+            });
+        }
+        let found = self.table_expr(member);
+        if let Some(frame) = self.outer_queries.pop_if(|_| may_read_left) {
+            *scope = frame.scope;
+        }
+        let (right, right_scope) = found?;
+        check_aliases(scope, &right_scope)?;
+        let is_lateral = may_read_left && right.reads_any(&scope.ids().into_iter().collect());
+        Ok((
+            Join { is_lateral, ..Join::new(JoinKind::Inner, left, right, Vec::new()) },
+            right_scope,
+        ))
+    }
+
+    pub(super) fn join(&mut self, written: &ast::Join) -> Result<(Node, Scope)> {
+        let (left, mut scope) = self.table_expr(&written.left)?;
+        let (mut join, mut right) = self.cross_join(left, &mut scope, &written.right)?;
+        join.kind = match written.kind {
+            ast::JoinKind::Inner | ast::JoinKind::Cross => JoinKind::Inner,
+            ast::JoinKind::Left => JoinKind::Left,
+            ast::JoinKind::Right => JoinKind::Right,
+            ast::JoinKind::Full => JoinKind::Full,
+        };
+        if join.is_lateral && join.kind.keeps_right() {
+            let message = "invalid reference to FROM-clause entry on the left of a LATERAL";
+            return Err(SqlError::new(SqlState::INVALID_COLUMN_REFERENCE, message)
+                .with_detail(
+                    "The combining JOIN type must be INNER or LEFT for a LATERAL reference.",
+                )
+                .with_position(written.pos.0));
+        }
+        scope.columns.iter_mut().for_each(|it| it.optional |= join.kind.keeps_right());
+        right.columns.iter_mut().for_each(|it| it.optional |= join.kind.keeps_left());
+        let is_in_right =
+            |name: &String| right.columns.iter().any(|it| it.name == *name && !it.hidden);
+        let shared: Option<Vec<String>> = match &written.constraint {
+            ast::JoinConstraint::Using(names) => {
+                Some(names.iter().map(|it| it.value.clone()).collect())
+            }
+            ast::JoinConstraint::Natural => {
+                let shown = scope.columns.iter().filter(|it| !it.hidden && !it.merged);
+                Some(shown.map(|it| it.name.clone()).filter(is_in_right).collect())
+            }
+            ast::JoinConstraint::On(_) | ast::JoinConstraint::None => None,
+        };
+        let left_width = scope.columns.len();
+        let mut scope = Scope::of([scope.columns, right.columns].concat());
+        if let Some(shared) = shared {
+            self.bind(|it| it.add_join(written, &shared));
+            return self.join_using(join, (scope, left_width), &shared, written.pos);
+        }
+        let ast::JoinConstraint::On(condition) = &written.constraint else {
+            return Ok((join.into(), scope));
+        };
+        let mut parts = Vec::new();
+        self.condition(&mut scope, condition, Clause::Plain("JOIN conditions"), "JOIN/ON")?
+            .conjuncts(&mut parts);
+        // Correlated subqueries are costly, so they run only for pairs that pass the other
+        // conditions.
+        let (late, early): (Vec<Raw>, Vec<Raw>) = parts.into_iter().partition(needs_apply);
+        join.conditions = self.lower_all_uncorrelated(early, "ON")?;
+        match Raw::all_of(late) {
+            Some(late) if join.kind == JoinKind::Inner => {
+                return Ok((self.filter(join.into(), late)?, scope));
+            }
+            Some(mut late) => {
+                join.subquery_filter = Some((self.extract_items([&mut late])?, lower(late)?))
+            }
+            None => {}
+        }
+        Ok((join.into(), scope))
+    }
+
+    /// Plans a USING or NATURAL join. The shared columns are compared, and appear once, first.
+    fn join_using(
+        &mut self,
+        mut join: Join,
+        (mut scope, left_width): (Scope, usize),
+        names: &[String],
+        pos: ast::Pos,
+    ) -> Result<(Node, Scope)> {
+        let (mut merged, mut computed) = (Vec::new(), Vec::new());
+        for (at, name) in names.iter().enumerate() {
+            if names.iter().take(at).any(|before| before == name) {
+                let message =
+                    format!("column name \"{name}\" appears more than once in USING clause");
+                return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message).with_position(pos.0));
+            }
+            let side = |columns: &[ScopeColumn], offset: usize, which: &str| {
+                let mut hits =
+                    columns.iter().enumerate().filter(|(_, c)| c.name == *name && !c.merged);
+                match (hits.next(), hits.next()) {
+                    (Some((at, _)), None) => Ok(offset + at),
+                    (Some(_), Some(_)) => Err(SqlError::new(
+                        SqlState::AMBIGUOUS_COLUMN,
+                        format!("common column name \"{name}\" appears more than once in {which} table"),
+                    )
+                    .with_position(pos.0)),
+                    (None, _) => Err(SqlError::new(
+                        SqlState::UNDEFINED_COLUMN,
+                        format!("column \"{name}\" specified in USING clause does not exist in {which} table"),
+                    )
+                    .with_position(pos.0)),
+                }
+            };
+            let (l, r) = scope.columns.split_at_checked(left_width).unwrap_or((&[], &[]));
+            let (at_l, at_r) = (side(l, 0, "left")?, side(r, left_width, "right")?);
+            // The originals stay for qualified names.
+            let [Some(l), Some(r)] = [at_l, at_r].map(|at| {
+                let column = scope.columns.get_mut(at)?;
+                (column.used, column.merged, column.hidden) = (true, true, true);
+                Some(Typed { expr: Raw::Column(column.id), spec: column.spec })
+            }) else {
+                return Err(SqlError::internal("a USING column is not in scope"));
+            };
+            join.conditions.push(lower(self.compare(CmpOp::Eq, l.clone(), r.clone(), pos)?)?);
+            let Typed { expr, spec } = self.merged_value(join.kind, l, r)?;
+            let id = if let Raw::Column(id) = expr { id } else { self.ids.add() };
+            computed.extend(
+                (expr != Raw::Column(id)).then(|| lower(expr).map(|e| (id, e))).transpose()?,
+            );
+            merged.push(ScopeColumn::new(id, None, name.clone(), spec));
+        }
+        merged.append(&mut scope.columns);
+        Ok((Node::from(join).then(Op::Compute(computed)), Scope::of(merged)))
+    }
+
+    /// Returns the value of a column of USING. If it can come from the right side, its type must
+    /// hold the values of both.
+    fn merged_value(&mut self, kind: JoinKind, left: Typed, right: Typed) -> Result<Typed> {
+        if !kind.keeps_right() {
+            return Ok(left);
+        }
+        let spec = match left.spec == right.spec {
+            true => left.spec,
+            false => TypeSpec::plain(common_type("JOIN/USING", &[left.ty(), right.ty()])?),
+        };
+        let right = self.coerce(right, spec, CastContext::Implicit)?;
+        let left = self.coerce(left, spec, CastContext::Implicit)?;
+        Ok(Typed {
+            expr: if kind == JoinKind::Full { Raw::Coalesce(vec![left, right]) } else { right },
+            spec,
+        })
+    }
+}

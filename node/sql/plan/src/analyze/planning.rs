@@ -1,0 +1,49 @@
+//! The hand-over of logical plans to the optimizer.
+
+use crdb_value::Result;
+
+use super::Analyzer;
+use super::raw::Raw;
+use crate::logical::{ColumnId, ItemKind, Node, Query, Slot, Subplan};
+use crate::optimize::{PlannedQuery, Settings, plan_items, plan_query};
+use crate::physical::{ApplyItem, QueryPlan};
+
+impl<'a> Analyzer<'a> {
+    fn optimizer_settings(&self) -> Settings<'a> {
+        let is_enabled = self.info.env.vars.get("enable_optimizer") != Ok("off");
+        Settings { env: self.info.env, limits: self.info.limits, is_enabled, values: self.values }
+    }
+
+    fn query_of(&self, root: Subplan, first_slot: usize, slots: Vec<Slot>) -> Query {
+        let (shared, has_other_readers) = (self.shared_queries.clone(), self.has_separate_parts);
+        Query { root, first_slot, slots, shared, has_other_readers }
+    }
+
+    /// Plans a query together with the uncorrelated subqueries that were collected so far.
+    pub(super) fn finish(&mut self, root: Subplan) -> Result<QueryPlan> {
+        let (first_slot, slots) = (self.taken_slots, std::mem::take(&mut self.slots));
+        self.taken_slots += slots.len();
+        let query = self.query_of(root, first_slot, slots);
+        let PlannedQuery { root, slots, rows, parameters } =
+            plan_query(self.optimizer_settings(), query, &mut self.ids, self.trace.as_mut())?;
+        self.parameters = self.parameters.max(parameters);
+        Ok(QueryPlan { slots, root, rows, locks: self.locks, locks_rows: self.locks_rows })
+    }
+
+    /// Plans the subqueries and calls of expressions that a write evaluates for each row. Their
+    /// columns are appended to the row's `layout`.
+    pub(super) fn row_items<'e>(
+        &mut self,
+        exprs: impl IntoIterator<Item = &'e mut Raw>,
+        layout: &mut Vec<ColumnId>,
+    ) -> Result<Vec<ApplyItem>> {
+        let items = self.extract_items(exprs)?;
+        if items.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.has_separate_parts |= items.iter().any(|it| matches!(it.kind, ItemKind::Subquery(..)));
+        let root = Subplan { node: Node::default(), columns: Vec::new() };
+        let query = self.query_of(root, self.taken_slots + self.slots.len(), Vec::new());
+        plan_items(self.optimizer_settings(), (items, layout), query, &mut self.ids)
+    }
+}

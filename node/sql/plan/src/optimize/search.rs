@@ -1,0 +1,436 @@
+//! The search for the order and the algorithms of a graph's joins.
+//!
+//! Inputs are added one at a time. For each set of joined inputs only the cheapest way is kept, and
+//! in a large graph only the cheapest sets.
+
+use std::collections::BTreeMap;
+
+use crdb_sql_expr::{CmpOp, Expr, SortKey};
+use crdb_value::{Datum, Result, SqlError};
+
+use super::cost::{BUFFER, Cost, ROW};
+use super::graph::{Graph, Input, Inputs, Step};
+use super::operators::add_item_columns;
+use super::optimizer::Optimizer;
+use super::planned::{Goal, Planned};
+use crate::logical::scalar::{add_columns, columns_of};
+use crate::logical::{ColumnId, ColumnSet, Join, Node, Op};
+use crate::physical::{JoinKind, Plan};
+use crate::rewrite::Pushdown;
+
+/// The number of steps that one level of the search tries, at most.
+const STEPS_PER_LEVEL: usize = 1024;
+/// The factor on the cost of a step that departs from the written order, which so wins a tie.
+const REORDER_PENALTY: f64 = 1.05;
+/// The factor on the cost of reading all of a former subquery without statistics. Its table may be
+/// far larger than assumed, while lookups cost about what the subquery did.
+const GUESS_PENALTY: f64 = 20.0;
+
+/// The algorithm of a step.
+#[derive(Clone, Copy)]
+pub(super) enum Method {
+    /// Builds a hash table of the new input.
+    Hash,
+    /// Builds a hash table of the rows so far, which loses their order.
+    HashSwapped,
+    /// Uses the variant of the new input with this index.
+    Variant(usize),
+}
+
+/// The place from which a variant takes the values to match.
+pub(super) enum MatchSource {
+    /// The slot with the keys of a batch of rows.
+    Batch(usize),
+    /// These columns of a single row.
+    Row(Vec<ColumnId>),
+}
+
+/// An input that is restricted to the matches of the rows so far.
+pub(super) struct Variant {
+    input: usize,
+    /// The conditions that it was planned for.
+    pub(super) conditions: Vec<usize>,
+    pub(super) source: MatchSource,
+    /// The plan, or `None` if it is of no use.
+    pub(super) planned: Option<Planned>,
+}
+
+/// The first input of a join order.
+pub(super) struct Start {
+    pub(super) input: usize,
+    pub(super) planned: Planned,
+    /// The number of the goal's keys by which its rows are sorted.
+    pub(super) sorted: usize,
+}
+
+/// A join order, or its beginning.
+#[derive(Clone)]
+pub(super) struct Path {
+    /// The index of its [`Start`].
+    pub(super) start: usize,
+    joined: Inputs,
+    /// Each further input with its method and the rows after it.
+    pub(super) steps: Vec<(usize, Method, f64)>,
+    pub(super) rows: f64,
+    pub(super) cost: Cost,
+}
+
+pub(super) struct Search<'s, 'a, 'n> {
+    pub(super) optimizer: &'s mut Optimizer<'a>,
+    pub(super) graph: Graph<'n>,
+    pub(super) goal: Goal<'s>,
+    /// The columns that the goal or any join reads.
+    needed: ColumnSet,
+    /// The plan for all rows of each input, unless it is lateral.
+    pub(super) whole: Vec<Option<Planned>>,
+    pub(super) variants: Vec<Variant>,
+    pub(super) starts: Vec<Start>,
+}
+
+impl Optimizer<'_> {
+    /// Plans a tree of joins.
+    pub(super) fn joins(&mut self, join: &Join, goal: Goal<'_>) -> Result<Planned> {
+        self.has_choices = true;
+        let graph = Graph::new(&self.estimator, join, self.settings.is_enabled);
+        let mut needed = goal.needed.clone();
+        graph.conditions.iter().for_each(|it| add_columns(&it.expr, &mut needed));
+        needed.extend(graph.inputs.iter().flat_map(|it| &it.lateral_columns));
+        if let Some((items, condition)) = &join.subquery_filter {
+            add_item_columns(items, &mut needed);
+            add_columns(condition, &mut needed);
+        }
+        let is_lateral = |input: &Input<'_>| input.join.is_some_and(|it| it.is_lateral);
+        let whole = graph.inputs.iter().map(|it| {
+            (!is_lateral(it)).then(|| self.plan(it.node, Goal::all(&needed))).transpose()
+        });
+        let whole = whole.collect::<Result<_>>()?;
+        let mut search = Search {
+            optimizer: self,
+            graph,
+            goal,
+            needed,
+            whole,
+            variants: Vec::new(),
+            starts: Vec::new(),
+        };
+        let path = search.best_path()?;
+        search.build(&path)
+    }
+}
+
+impl Search<'_, '_, '_> {
+    fn best_path(&mut self) -> Result<Path> {
+        let keeps_first =
+            self.graph.is_fixed || self.graph.inputs.first().is_some_and(|it| it.node.is_sorted());
+        let firsts = 0..if keeps_first { 1 } else { self.graph.inputs.len() };
+        for input in firsts.clone() {
+            let planned = self.start(input, Goal::all(&self.needed.clone()))?;
+            self.starts.extend(planned.map(|planned| Start { input, planned, sorted: 0 }));
+        }
+        let mut paths = vec![self.search(0..self.starts.len(), !keeps_first)?];
+        // A pipeline starts with an input in the wanted order, and stops when enough rows are read.
+        let is_wanted = !self.goal.order.is_empty() || self.goal.fraction < 1.0;
+        let keeps_order = self.graph.inputs.iter().all(|it| !it.kind().keeps_right());
+        for input in firsts.filter(|_| is_wanted && keeps_order) {
+            if let Some(start) = self
+                .optimizer
+                .may_explore()
+                .then(|| self.pipeline_start(input))
+                .transpose()?
+                .flatten()
+            {
+                self.starts.push(start);
+                paths.push(self.search(self.starts.len() - 1..self.starts.len(), false)?);
+            }
+        }
+        let total = |path: &Path| {
+            let sorted = self.starts.get(path.start).map_or(0, |it| it.sorted);
+            (path.cost + self.goal.sort_cost(path.rows, sorted)).total()
+        };
+        let best = paths.into_iter().flatten().min_by(|a, b| total(a).total_cmp(&total(b)));
+        best.ok_or_else(|| SqlError::internal("the inputs of a join have no valid order"))
+    }
+
+    /// Plans an input as the first, if it can be. That of a semi join first loses its duplicates.
+    fn start(&mut self, at: usize, goal: Goal<'_>) -> Result<Option<Planned>> {
+        let Some(input) = self.graph.inputs.get(at) else { return Ok(None) };
+        let is_whole = goal.order.is_empty() && goal.fraction >= 1.0;
+        let Some(join) = input.join else {
+            return match self.whole.get(at).filter(|_| is_whole) {
+                Some(planned) => Ok(planned.clone()),
+                None => self.optimizer.plan(input.node, goal).map(Some),
+            };
+        };
+        let own = self.graph.conditions.iter().filter(|it| it.owner == Some(at));
+        let keys: Option<Vec<Expr>> = own.map(|it| Some(it.key_for(at)?.right.0.clone())).collect();
+        let is_semi = join.kind == JoinKind::Semi
+            && !join.is_lateral
+            && is_whole
+            && self.optimizer.may_explore();
+        let Some(keys) = keys.filter(|it| is_semi && !it.is_empty()) else { return Ok(None) };
+        let needed = columns_of(&keys);
+        let mut planned = self
+            .optimizer
+            .plan(&input.node.clone().then(Op::Distinct(keys)), Goal::all(&needed))?;
+        planned.cost.work *= self.guess_penalty(at);
+        Ok(Some(planned))
+    }
+
+    fn pipeline_start(&mut self, at: usize) -> Result<Option<Start>> {
+        let is_own = |e: &&Expr| self.graph.inputs_of(columns_of([*e])) == 1 << at;
+        let own_key = |key: &SortKey| {
+            let equal =
+                self.graph.classes.iter().filter(|it| it.contains(&&key.expr)).flatten().copied();
+            Some(SortKey {
+                expr: [&key.expr].into_iter().chain(equal).find(is_own)?.clone(),
+                ..*key
+            })
+        };
+        let order: Vec<SortKey> = self.goal.order.iter().map_while(own_key).collect();
+        if order.is_empty() && !self.goal.order.is_empty() {
+            return Ok(None);
+        }
+        let needed = self.needed.clone();
+        let goal =
+            Goal { needed: &needed, order: &order, fraction: self.goal.fraction_for(order.len()) };
+        let Some(mut planned) = self.start(at, goal)? else { return Ok(None) };
+        if goal.fraction < 1.0 {
+            planned = self.optimizer.sorted(planned, goal)?;
+        }
+        let sorted = planned.order.sorted_prefix(&order);
+        planned.fraction = self.goal.fraction_for(sorted);
+        Ok((sorted > 0 || order.is_empty()).then_some(Start { input: at, planned, sorted }))
+    }
+
+    fn guess_penalty(&self, at: usize) -> f64 {
+        let input = self.graph.inputs.get(at);
+        let is_guess = input.is_some_and(|it| {
+            it.join.is_some_and(|it| it.is_decorrelated) && !it.node.has_statistics()
+        });
+        if is_guess { GUESS_PENALTY } else { 1.0 }
+    }
+
+    /// Returns the cheapest path from any of these starts.
+    fn search(&mut self, starts: std::ops::Range<usize>, may_swap: bool) -> Result<Option<Path>> {
+        let count = self.graph.inputs.len();
+        let begin = |(start, it): (usize, &Start)| {
+            let mut cost = it.planned.cost;
+            cost.work *= if it.input == 0 { 1.0 } else { REORDER_PENALTY };
+            Path { start, joined: 1 << it.input, steps: Vec::new(), rows: it.planned.rows, cost }
+        };
+        let mut paths: Vec<Path> = self
+            .starts
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| starts.contains(at))
+            .map(begin)
+            .collect();
+        for _ in 1..count {
+            paths.sort_by(|a, b| (a.cost.total() + a.rows).total_cmp(&(b.cost.total() + b.rows)));
+            paths.truncate((STEPS_PER_LEVEL * 8 / (count * count.max(8))).max(2));
+            let mut best: BTreeMap<Inputs, Path> = BTreeMap::new();
+            for path in &paths {
+                for next in 0..count {
+                    let Some(longer) = self.extend(path, next, may_swap)? else { continue };
+                    if best
+                        .get(&longer.joined)
+                        .is_none_or(|it| longer.cost.total() < it.cost.total())
+                    {
+                        best.insert(longer.joined, longer);
+                    }
+                }
+            }
+            paths = best.into_values().collect();
+        }
+        Ok(paths.pop())
+    }
+
+    /// Joins another input by the cheapest method, if it can come next.
+    fn extend(&mut self, path: &Path, next: usize, may_swap: bool) -> Result<Option<Path>> {
+        let (Some(input), Some(start)) = (self.graph.inputs.get(next), self.starts.get(path.start))
+        else {
+            return Ok(None);
+        };
+        if path.joined & 1 << next != 0 || input.requires & !path.joined != 0 {
+            return Ok(None);
+        }
+        let (step, fraction) =
+            (self.graph.step(start.input, path.joined, next), start.planned.fraction);
+        let (rows, read) =
+            (self.graph.rows_after(&step, path.rows, next), (path.rows * fraction).max(1.0));
+        let pairs = read * input.rows * self.graph.key_share(&step.on, next);
+        let mut methods = Vec::new();
+        if let Some(Some(whole)) = self.whole.get(next) {
+            let scan = Cost {
+                work: whole.cost.work * self.guess_penalty(next) + pairs * ROW,
+                ..whole.cost
+            };
+            methods.push((Method::Hash, scan + Cost::work(whole.rows * BUFFER + read * ROW)));
+            if may_swap && matches!(input.kind(), JoinKind::Inner | JoinKind::Left) {
+                let cost = Cost::work((path.rows * BUFFER + whole.rows * ROW) * REORDER_PENALTY);
+                methods.push((Method::HashSwapped, scan + cost));
+            }
+        }
+        for at in self.variants_for(next, &step)? {
+            let Some(Variant { planned: Some(planned), source, conditions, .. }) =
+                self.variants.get(at)
+            else {
+                continue;
+            };
+            let each = planned.cost + Cost::work(planned.rows * BUFFER);
+            let keys = self.graph.listed(conditions).filter_map(|it| it.key_for(next));
+            let cost = match source {
+                MatchSource::Batch(_) => {
+                    each.batched(read.min(keys.map(|it| it.left.1.distinct).product()))
+                }
+                MatchSource::Row(_) => each.repeated(read),
+            };
+            methods.push((Method::Variant(at), cost + Cost::work(read * ROW)));
+        }
+        let Some((method, mut cost)) =
+            methods.into_iter().min_by(|a, b| a.1.total().total_cmp(&b.1.total()))
+        else {
+            return Ok(None);
+        };
+        cost.work += rows * fraction * ROW;
+        cost.work *=
+            if path.joined.trailing_ones() as usize == next { 1.0 } else { REORDER_PENALTY };
+        let mut steps = path.steps.clone();
+        steps.push((next, method, rows));
+        Ok(Some(Path {
+            start: path.start,
+            joined: path.joined | 1 << next,
+            steps,
+            rows,
+            cost: path.cost + cost,
+        }))
+    }
+
+    /// Returns the indexes of the variants of an input that a step can use, and plans the new ones.
+    fn variants_for(&mut self, at: usize, step: &Step) -> Result<Vec<usize>> {
+        let Some(input) = self.graph.inputs.get(at) else { return Ok(Vec::new()) };
+        let is_key =
+            |it: &usize| self.graph.conditions.get(*it).is_some_and(|it| it.key_for(at).is_some());
+        let keys: Vec<usize> = step.on.iter().copied().filter(is_key).collect();
+        // Each entry has its conditions, and whether it is planned for batches of keys.
+        let mut wanted = Vec::new();
+        if input.join.is_some_and(|it| it.is_lateral) {
+            wanted.push((Vec::new(), false));
+        } else if self.optimizer.settings.is_enabled && !input.kind().keeps_right() {
+            wanted.extend((!keys.is_empty()).then(|| (keys.clone(), true)));
+            wanted.extend(keys.iter().filter(|_| keys.len() > 1).map(|key| (vec![*key], true)));
+            let is_by_row =
+                keys.len() < step.on.len() || input.kind().tests_existence() && !keys.is_empty();
+            let has_subqueries = input.join.is_some_and(|it| it.subquery_filter.is_some());
+            wanted.extend((is_by_row && !has_subqueries).then(|| (step.on.clone(), false)));
+        }
+        let mut found = Vec::new();
+        for (conditions, is_batched) in wanted {
+            let is_same = |it: &Variant| {
+                it.input == at
+                    && it.conditions == conditions
+                    && matches!(it.source, MatchSource::Batch(_)) == is_batched
+            };
+            if let Some(known) = self.variants.iter().position(is_same) {
+                found.push(known);
+            } else if conditions.is_empty() || self.optimizer.may_explore() {
+                let variant = match is_batched {
+                    true => self.batched_variant(at, conditions, step)?,
+                    false => self.row_variant(at, conditions)?,
+                };
+                found.push(self.variants.len());
+                self.variants.push(variant);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns an input with further conditions, unless it must run only once.
+    fn restricted(&self, at: usize, conditions: Vec<Expr>) -> Option<Node> {
+        let node = self.graph.inputs.get(at)?.node;
+        let has_limit = || node.any(&mut |it| matches!(it, Node::Unary(Op::Limit { .. }, _)));
+        let has_table = node.any(&mut |it| matches!(it, Node::Scan(_)));
+        let runs_once = node.is_volatile()
+            || node.has_virtual_table()
+            || node.has_locks() && has_limit()
+            || conditions.iter().any(Expr::is_volatile);
+        let is_fit = has_table && !runs_once;
+        let mut node = is_fit.then(|| node.clone())?;
+        Pushdown::new(self.optimizer.estimator.first_key_slot).push(&mut node, conditions);
+        Some(node)
+    }
+
+    /// Keeps a plan only if the conditions spare it much of the input, or of its locks.
+    fn if_narrower(&self, at: usize, planned: Option<Planned>) -> Option<Planned> {
+        let whole = self.whole.get(at)?.as_ref()?;
+        planned.filter(|it| it.cost.work < whole.cost.work / 2.0)
+    }
+
+    fn batched_variant(
+        &mut self,
+        at: usize,
+        conditions: Vec<usize>,
+        step: &Step,
+    ) -> Result<Variant> {
+        let slot = self.optimizer.estimator.first_key_slot + self.optimizer.lookup_depth;
+        let keys = self.graph.listed(&conditions).filter_map(|it| it.key_for(at));
+        let left: Vec<Expr> = keys.map(|key| key.right.0.clone()).collect();
+        let node =
+            self.restricted(at, vec![Expr::InSlot { left, slot, op: CmpOp::Eq, all: false }]);
+        self.optimizer.lookup_depth += 1;
+        let planned = node.map(|it| self.optimizer.plan(&it, Goal::all(&self.needed))).transpose();
+        self.optimizer.lookup_depth -= 1;
+        let mut planned = planned?;
+        let join = self.graph.inputs.get(at).and_then(|it| it.join);
+        if let Some(it) = &mut planned
+            && let Plan::Scan(scan) = &mut it.plan
+            && join.is_some_and(|it| it.kind.tests_existence() && it.subquery_filter.is_none())
+            && conditions == step.on
+            && scan.filter.is_none()
+            && scan.constraint.slot() == Some(slot)
+            && !scan.is_index_join()
+            && !scan.constraint.is_point_lookup(scan.key_space())
+        {
+            scan.needs_one_row_per_span = true;
+            (it.cost.work, it.rows) = ((it.cost.work - it.rows + 1.0).max(1.0), 1.0);
+        }
+        Ok(Variant {
+            input: at,
+            conditions,
+            source: MatchSource::Batch(slot),
+            planned: self.if_narrower(at, planned),
+        })
+    }
+
+    fn row_variant(&mut self, at: usize, conditions: Vec<usize>) -> Result<Variant> {
+        let input = self
+            .graph
+            .inputs
+            .get(at)
+            .ok_or_else(|| SqlError::internal("a join has no such input"))?;
+        let exprs: Vec<Expr> =
+            self.graph.listed(&conditions).map(|it| it.expr.as_ref().clone()).collect();
+        let is_of_row = |id: &ColumnId| self.graph.input_of(*id).is_some_and(|it| it != at);
+        let row: Vec<ColumnId> = columns_of(&exprs)
+            .into_iter()
+            .filter(is_of_row)
+            .chain(input.lateral_columns.iter().copied())
+            .collect();
+        let is_lateral = conditions.is_empty();
+        let node = if is_lateral { Some(input.node.clone()) } else { self.restricted(at, exprs) };
+        let stops = !is_lateral && input.kind().tests_existence();
+        let (goal, one) = (Goal::all(&self.needed), Expr::Const(Datum::Int(1)));
+        let planned = self.optimizer.for_each_row(row.clone(), |optimizer| {
+            node.map(|it| {
+                if stops {
+                    optimizer.limit(&it, [Some(&one), None], goal)
+                } else {
+                    optimizer.plan(&it, goal)
+                }
+            })
+        });
+        let planned = planned.transpose()?;
+        let planned = if is_lateral { planned } else { self.if_narrower(at, planned) };
+        Ok(Variant { input: at, conditions, source: MatchSource::Row(row), planned })
+    }
+}

@@ -1,0 +1,296 @@
+//! Estimates of the share of rows that satisfy conditions, from statistics or from defaults.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use crdb_sql_catalog::TableDesc;
+use crdb_sql_catalog::distribution::Distribution;
+use crdb_sql_expr::{CmpOp, Env, EvalCtx, Expr};
+use crdb_value::stack::maybe_grow;
+use crdb_value::{Category, Datum, SqlType, TypeSpec};
+
+use super::cost::float;
+use crate::logical::ColumnId;
+use crate::logical::scalar::reads;
+use crate::physical::Padding;
+
+/// The assumed rows of a table without statistics, and of a source that is not a table.
+pub(super) const DEFAULT_ROWS: f64 = 1000.0;
+/// The assumed number of values in an array parameter, and of rows in a LIMIT with a parameter.
+pub(super) const LIST_VALUES: f64 = 10.0;
+/// The assumed share of rows that equal one value.
+const EQUAL_SHARE: f64 = 0.01;
+/// The assumed share of rows that pass one bound of a range, or match a pattern.
+const BOUND_SHARE: f64 = 0.1;
+/// The assumed share of rows in a range beyond the histogram. They are newer than the statistics.
+const UNSEEN_SHARE: f64 = 0.001;
+/// The assumed share of rows that pass any other condition.
+pub(super) const OTHER_SHARE: f64 = 0.5;
+/// The factor by which a frequent value must exceed a rare one for the difference to matter.
+const SKEW: f64 = 4.0;
+
+pub(super) fn table_rows(table: &TableDesc) -> f64 {
+    // A table that was empty at its ANALYZE has probably been filled since.
+    let statistics = table.elements.statistics.as_ref().filter(|it| it.rows > 0);
+    statistics.map_or(DEFAULT_ROWS, |it| float(it.rows))
+}
+
+/// The estimated values of a column. The default is that of a computed one.
+#[derive(Clone, Copy, Default)]
+pub(super) struct ColumnEstimate<'a> {
+    pub(super) distinct: Option<f64>,
+    /// The rows of its table.
+    pub(super) table_rows: Option<f64>,
+    null_share: Option<f64>,
+    spec: Option<TypeSpec>,
+    distribution: Option<&'a Distribution>,
+}
+
+impl<'a> ColumnEstimate<'a> {
+    /// Estimates a column of a table. With `has_policy` its values stay hidden, also from EXPLAIN.
+    pub(super) fn of(table: &'a TableDesc, at: usize, has_policy: bool) -> Option<Self> {
+        let (column, rows) = (table.columns.get(at)?, table_rows(table));
+        let statistics = table.elements.statistics.iter().filter(|it| it.rows > 0);
+        let stored = statistics.flat_map(|it| &it.columns).find(|it| it.column == column.id);
+        let is_unique = table.is_primary_key(&[column.id])
+            || table.elements.public_indexes().any(|index| index.is_unique_on(&[column.id]));
+        let assumed = if column.spec.ty == SqlType::Bool { 2.0 } else { 1.0 / EQUAL_SHARE };
+        Some(Self {
+            distinct: Some(if is_unique {
+                rows
+            } else {
+                stored.map_or(assumed, |it| float(it.distinct.max(1)))
+            }),
+            table_rows: Some(rows),
+            null_share: stored
+                .map(|it| float(it.nulls) / rows)
+                .or((!column.nullable).then_some(0.0)),
+            spec: Some(column.spec),
+            distribution: stored.and_then(|it| it.distribution.as_ref()).filter(|_| !has_policy),
+        })
+    }
+
+    /// Returns the estimate for a column that only resembles this one.
+    pub(super) fn without_values(self) -> Self {
+        Self { distribution: None, ..self }
+    }
+
+    fn set_share(self) -> f64 {
+        1.0 - self.null_share.unwrap_or(0.0)
+    }
+
+    fn average_share(self) -> f64 {
+        self.distinct.map_or(EQUAL_SHARE, |it| self.set_share() / it)
+    }
+}
+
+/// A function that returns the estimate of a column, or `None` for one of an outer query.
+pub(super) type Columns<'c, 'a> = &'c dyn Fn(ColumnId) -> Option<ColumnEstimate<'a>>;
+
+/// Returns the estimate of a column, also through a cast.
+pub(super) fn estimate_of<'a>(e: &Expr, columns: Columns<'_, 'a>) -> ColumnEstimate<'a> {
+    let column = if let Expr::Cast { expr, .. } = e { expr } else { e };
+    if let Expr::Column(id) = column {
+        columns(*id).unwrap_or_default()
+    } else {
+        ColumnEstimate::default()
+    }
+}
+
+/// The source of all estimates for one statement.
+pub(super) struct Estimator<'a> {
+    env: &'a Env,
+    /// The number of the first slot that has an estimate, and the rows of each.
+    pub(super) slot_rows: (usize, Vec<f64>),
+    /// The rows of each shared query that has been planned.
+    pub(super) shared_rows: BTreeMap<usize, f64>,
+    /// The number of the first slot with the keys of a lookup join, which counts as one key.
+    pub(super) first_key_slot: usize,
+    /// The number of rows by which the value of a parameter could exceed an estimate, if one could
+    /// change it at all.
+    pub(super) parameter_rows: Cell<Option<f64>>,
+}
+
+/// The bounds on one operand, as the shares of its values below them.
+struct Interval<'e> {
+    operand: &'e Expr,
+    set_share: f64,
+    low: f64,
+    high: f64,
+}
+
+fn has_parameter(e: &Expr) -> bool {
+    e.any(&mut |it| matches!(it, Expr::Param(_)))
+}
+
+impl<'a> Estimator<'a> {
+    pub(super) fn new(env: &'a Env, first_slot: usize, first_key_slot: usize) -> Self {
+        Self {
+            env,
+            slot_rows: (first_slot, Vec::new()),
+            shared_rows: BTreeMap::new(),
+            first_key_slot,
+            parameter_rows: Cell::new(None),
+        }
+    }
+
+    /// Records that an estimate had to guess the value of `e`, if that is a parameter's.
+    pub(super) fn note_guess(&self, e: &Expr, rows: f64) {
+        if has_parameter(e) {
+            self.parameter_rows.set(Some(self.parameter_rows.get().unwrap_or(0.0).max(rows)));
+        }
+    }
+
+    pub(super) fn rows_of_slot(&self, slot: usize) -> f64 {
+        let (first, rows) = &self.slot_rows;
+        match slot.checked_sub(*first).and_then(|at| rows.get(at)) {
+            _ if slot >= self.first_key_slot => 1.0,
+            rows => rows.copied().unwrap_or(LIST_VALUES),
+        }
+    }
+
+    /// Returns the value of an expression if it is known now. A time such as `now()` counts.
+    fn value(&self, e: &Expr, column: ColumnEstimate<'_>) -> Option<Datum> {
+        let is_time = column.spec.is_some_and(|it| it.ty.category() == Category::DateTime);
+        match e {
+            Expr::Const(value) => Some(value.clone()),
+            e if is_time && e.is_row_independent() => e.eval(&EvalCtx::new(self.env), &[]).ok(),
+            _ => None,
+        }
+    }
+
+    /// Returns the share of rows that satisfy all conditions.
+    pub(super) fn shares<'e>(
+        &self,
+        conditions: impl IntoIterator<Item = &'e Expr>,
+        columns: Columns<'_, '_>,
+    ) -> f64 {
+        let (mut share, mut intervals) = (1.0, Vec::<Interval<'e>>::new());
+        for condition in conditions {
+            let Some(new) = self.interval(condition, columns) else {
+                share *= maybe_grow(|| self.share(condition, columns)).clamp(0.0, 1.0);
+                continue;
+            };
+            match intervals.iter_mut().find(|it| it.operand == new.operand) {
+                Some(it) => (it.low, it.high) = (it.low.max(new.low), it.high.min(new.high)),
+                None => intervals.push(new),
+            }
+        }
+        let width =
+            |it: &Interval<'_>| if it.high > it.low { it.high - it.low } else { UNSEEN_SHARE };
+        intervals.iter().fold(share, |share, it| share * it.set_share * width(it))
+    }
+
+    /// Reads a comparison as `operand op value`, where only the operand reads the row.
+    fn comparison<'e>(
+        condition: &'e Expr,
+        columns: Columns<'_, '_>,
+    ) -> Option<(&'e Expr, CmpOp, &'e Expr)> {
+        let Expr::Compare(op, a, b) = condition else { return None };
+        match [a, b].map(|e| reads(e, |id| columns(id).is_some())) {
+            [true, false] => Some((a, *op, b)),
+            [false, true] => Some((b, op.swapped(), a)),
+            _ => None,
+        }
+    }
+
+    /// Looks a bound up in its column's histogram.
+    fn interval<'e>(&self, condition: &'e Expr, columns: Columns<'_, '_>) -> Option<Interval<'e>> {
+        let (operand, op, bound) = Self::comparison(condition, columns)
+            .filter(|(_, op, _)| !matches!(op, CmpOp::Eq | CmpOp::NotEq))?;
+        let column = estimate_of(operand, columns);
+        let histogram = column.distribution.filter(|it| !it.bounds.is_empty())?;
+        self.note_guess(bound, column.table_rows.unwrap_or(0.0));
+        let below = histogram
+            .share_below(&self.value(bound, column)?, matches!(op, CmpOp::Gt | CmpOp::LtEq))?;
+        let (low, high) =
+            if matches!(op, CmpOp::Gt | CmpOp::GtEq) { (below, 1.0) } else { (0.0, below) };
+        Some(Interval { operand, set_share: column.set_share(), low, high })
+    }
+
+    fn equal_share(&self, operand: &Expr, value: &Expr, columns: Columns<'_, '_>) -> f64 {
+        let column = estimate_of(operand, columns);
+        let Some((distribution, distinct)) = column.distribution.zip(column.distinct) else {
+            return column.average_share();
+        };
+        if distribution.largest_share() > SKEW * distribution.rare_share(distinct) {
+            self.note_guess(value, distribution.largest_share() * column.table_rows.unwrap_or(0.0));
+        }
+        let stored = match (operand, value, column.spec) {
+            (Expr::Column(_), Expr::Const(value), _) => value.clone(),
+            (_, Expr::Const(value), Some(spec)) if spec.ty == SqlType::Bpchar => {
+                Padding::of(spec, spec.ty).pad(value)
+            }
+            _ => return column.average_share(),
+        };
+        column.set_share() * distribution.equal_share(&stored, distinct)
+    }
+
+    fn share(&self, condition: &Expr, columns: Columns<'_, '_>) -> f64 {
+        let of = |e: &Expr| self.shares(e.and_operands(), columns);
+        let is = |e: &Expr, value| self.equal_share(e, &Expr::Const(Datum::Bool(value)), columns);
+        match condition {
+            Expr::Const(value) => f64::from(u8::from(*value == Datum::Bool(true))),
+            Expr::And(..) => of(condition),
+            Expr::Or(..) => {
+                // A branch such as `$1 IS NULL` disappears once its value is known.
+                let branches = condition.or_operands();
+                branches
+                    .iter()
+                    .filter(|it| it.is_row_independent())
+                    .for_each(|it| self.note_guess(it, 0.0));
+                1.0 - branches.into_iter().map(|it| 1.0 - of(it)).product::<f64>()
+            }
+            Expr::Column(id) if columns(*id).is_some_and(|it| it.spec.is_some()) => {
+                is(condition, true)
+            }
+            Expr::Not(e) => (1.0 - of(e)).max(UNSEEN_SHARE),
+            Expr::IsBool { expr, value, negated } if value != negated => of(expr),
+            Expr::IsNull(e, negated) => {
+                let nulls = estimate_of(e, columns).null_share.unwrap_or(EQUAL_SHARE);
+                if *negated { 1.0 - nulls } else { nulls }
+            }
+            Expr::Compare(op, a, b) => match (Self::comparison(condition, columns), op) {
+                (Some((operand, _, value)), CmpOp::Eq) => self.equal_share(operand, value, columns),
+                (Some((operand, _, value)), CmpOp::NotEq) => {
+                    1.0 - self.equal_share(operand, value, columns)
+                }
+                (Some(_), _) => BOUND_SHARE,
+                (None, CmpOp::Eq) => estimate_of(a, columns)
+                    .average_share()
+                    .min(estimate_of(b, columns).average_share()),
+                (None, _) => OTHER_SHARE,
+            },
+            Expr::InList { expr, list, negated } => {
+                let share: f64 =
+                    list.iter().map(|value| self.equal_share(expr, value, columns)).sum();
+                if *negated { (1.0 - share).max(UNSEEN_SHARE) } else { share }
+            }
+            Expr::Quantified { left, op: CmpOp::Eq, array, all: false } => match &**array {
+                Expr::Const(Datum::Array(it)) => it
+                    .items
+                    .iter()
+                    .map(|it| self.equal_share(left, &Expr::Const(it.clone()), columns))
+                    .sum(),
+                array => self.equal_share(left, array, columns) * LIST_VALUES,
+            },
+            Expr::InSlot { left, slot, op: CmpOp::Eq, all: false } => {
+                let share: f64 =
+                    left.iter().map(|e| estimate_of(e, columns).average_share()).product();
+                share * self.rows_of_slot(*slot)
+            }
+            Expr::Call(function, args) if matches!(function.0.name, "like" | "ilike") => {
+                match args.get(1) {
+                    Some(Expr::Const(Datum::Text(pattern))) if !pattern.starts_with(['%', '_']) => {
+                        EQUAL_SHARE
+                    }
+                    pattern => {
+                        pattern.into_iter().for_each(|it| self.note_guess(it, 0.0));
+                        BOUND_SHARE
+                    }
+                }
+            }
+            _ => OTHER_SHARE,
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! The bounds on an index key that follow from conditions: from comparisons, row comparisons, LIKE
+//! patterns, and comparisons of a date or a timestamp with another type.
+
+use crdb_sql_expr::func::Builtin;
+use crdb_sql_expr::{CmpOp, EvalCtx, Expr, FuncRef};
+use crdb_value::cast::to_local;
+use crdb_value::{Datum, SqlType};
+
+/// The maximum number of OR branches that a row comparison is recognized in.
+const BRANCHES: usize = 64;
+const DAY_MICROS: i64 = 86_400_000_000;
+
+/// A key column as an expression over the table's row, and whether it is descending.
+pub(super) type KeyExpr = (Expr, bool);
+
+/// A bound on consecutive key columns, in the order of the index.
+#[derive(Clone, Debug)]
+pub(super) struct Bound {
+    pub(super) values: Vec<Expr>,
+    /// Whether it limits the start of the span, and not its end.
+    pub(super) is_start: bool,
+    pub(super) is_inclusive: bool,
+}
+
+/// Reads a condition as `column op value`, where the value reads no row.
+pub(super) fn comparison<'a>(
+    condition: &'a Expr,
+    is_column: &dyn Fn(&Expr) -> bool,
+) -> Option<(CmpOp, &'a Expr)> {
+    match condition {
+        Expr::Compare(op, left, right) if is_column(left) && right.is_row_independent() => {
+            Some((*op, right))
+        }
+        Expr::Compare(op, left, right) if is_column(right) && left.is_row_independent() => {
+            Some((op.swapped(), left))
+        }
+        _ => None,
+    }
+}
+
+impl Bound {
+    fn new(op: CmpOp, value: Expr, descending: bool) -> Option<Self> {
+        let is_low = match op {
+            CmpOp::Gt | CmpOp::GtEq => true,
+            CmpOp::Lt | CmpOp::LtEq => false,
+            CmpOp::Eq | CmpOp::NotEq => return None,
+        };
+        let is_inclusive = matches!(op, CmpOp::GtEq | CmpOp::LtEq);
+        Some(Self { values: vec![value], is_start: is_low != descending, is_inclusive })
+    }
+
+    /// Returns the bound that is equivalent to a condition.
+    pub(super) fn exact(condition: &Expr, (column, descending): &KeyExpr) -> Option<Self> {
+        let (op, value) = comparison(condition, &|e| e == column)?;
+        Self::new(op, value.clone(), *descending)
+    }
+
+    /// Returns bounds that follow from a condition, which still has to be tested.
+    pub(super) fn implied(condition: &Expr, (column, descending): &KeyExpr) -> Vec<Self> {
+        let mut bounds = pattern_bounds(condition, column);
+        bounds.extend(time_bounds(condition, column));
+        bounds.into_iter().filter_map(|(op, value)| Self::new(op, value, *descending)).collect()
+    }
+
+    /// Returns the bound that follows from an OR which compares several columns in their order, as
+    /// in `a > 1 OR (a = 1 AND b > 2)`. `others` are further conditions that hold.
+    pub(super) fn of_row(
+        condition: &Expr,
+        others: &[Expr],
+        key: &[KeyExpr],
+        is_start: bool,
+    ) -> Option<Self> {
+        let plain = others.iter().filter(|it| matches!(it, Expr::Compare(..)));
+        // The branches that are still undecided, given the values so far.
+        let mut open: Vec<Vec<&Expr>> = vec![[condition].into_iter().chain(plain).collect()];
+        let mut bound = Self { values: Vec::new(), is_start, is_inclusive: true };
+        for (nth, (column, descending)) in key.iter().enumerate() {
+            let passed = |e: &Expr, (column, descending): &KeyExpr, value: &Expr| {
+                let strict = if is_start != *descending { CmpOp::Gt } else { CmpOp::Lt };
+                comparison(e, &|it| it == column) == Some((strict, value))
+            };
+            let limit = |e| {
+                let (op, value) = comparison(e, &|it| it == column)?;
+                let fits = op == CmpOp::Eq
+                    || Self::new(op, Expr::Bound(0), *descending)?.is_start == is_start;
+                fits.then_some(value)
+            };
+            open = open.into_iter().flat_map(split_at_or).take(BRANCHES + 1).collect();
+            let is_past =
+                |e: &&Expr| key.iter().zip(&bound.values).any(|(key, value)| passed(e, key, value));
+            if open.len() > BRANCHES {
+                break;
+            }
+            open.retain(|branch| !branch.iter().any(is_past));
+            let is_in_all =
+                |value: &&Expr| open.iter().all(|it| it.iter().any(|e| limit(e) == Some(*value)));
+            let Some(value) =
+                open.first().and_then(|it| it.iter().filter_map(|e| limit(e)).find(is_in_all))
+            else {
+                break;
+            };
+            bound.values.push(value.clone());
+            let own = key.get(nth)?;
+            open.retain(|branch| !branch.iter().any(|e| passed(e, own, value)));
+            if open.is_empty() {
+                bound.is_inclusive = false;
+                break;
+            }
+        }
+        (!bound.values.is_empty()).then_some(bound)
+    }
+}
+
+/// Distributes a list of conjuncts over the branches of its first OR.
+fn split_at_or(mut conjuncts: Vec<&Expr>) -> Vec<Vec<&Expr>> {
+    let Some(at) = conjuncts.iter().position(|it| matches!(it, Expr::Or(..))) else {
+        return vec![conjuncts];
+    };
+    let branches = conjuncts.remove(at).or_operands().into_iter().take(BRANCHES + 1);
+    branches.map(|branch| [branch.and_operands(), conjuncts.clone()].concat()).collect()
+}
+
+/// Returns the bounds that follow from `column LIKE 'prefix%'`.
+fn pattern_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
+    let Expr::Call(function, args) = condition else { return Vec::new() };
+    let [value, Expr::Const(Datum::Text(pattern)), Expr::Const(Datum::Text(escape))] =
+        args.as_slice()
+    else {
+        return Vec::new();
+    };
+    if function.0.name != "like" || value != column {
+        return Vec::new();
+    }
+    let is_literal = |c: &char| !matches!(c, '%' | '_') && !escape.contains(*c);
+    let mut prefix: String = pattern.chars().take_while(is_literal).collect();
+    let mut bounds = vec![(CmpOp::GtEq, Expr::Const(Datum::text(prefix.as_str())))];
+    let Some(last) = prefix.pop() else { return Vec::new() };
+    // Strings compare by their UTF-8 bytes, which is the order of code points.
+    if let Some(next) = char::from_u32(u32::from(last) + 1) {
+        prefix.push(next);
+        bounds.push((CmpOp::Lt, Expr::Const(Datum::text(prefix))));
+    }
+    bounds
+}
+
+/// Returns the earliest and the latest local time that can compare as equal to a timestamp. They
+/// differ only near a change of the zone's offset.
+fn local_times(ctx: &EvalCtx<'_>, value: &Datum) -> Option<[i64; 2]> {
+    let micros = match value {
+        Datum::Timestamp(micros) => return Some([*micros; 2]),
+        Datum::TimestampTz(micros @ (i64::MIN | i64::MAX)) => return Some([*micros; 2]),
+        Datum::TimestampTz(micros) => *micros,
+        _ => return None,
+    };
+    let mut times = [-DAY_MICROS, 0, DAY_MICROS]
+        .map(|by| to_local(micros.saturating_add(by), &ctx.env.format).saturating_sub(by));
+    times.sort_unstable();
+    let [earliest, _, latest] = times;
+    Some([earliest, latest])
+}
+
+/// Converts its first argument to a bound on a column: a date if the second is true, and the upper
+/// bound if the third is.
+static TIME_BOUND: Builtin = Builtin::new("time_bound", &[], SqlType::Unknown, |ctx, args| {
+    let [value, Datum::Bool(is_date), Datum::Bool(is_high)] = args else { return Ok(Datum::Null) };
+    let Some([earliest, latest]) = local_times(ctx, value) else { return Ok(Datum::Null) };
+    let time = Datum::Timestamp(if *is_high { latest } else { earliest });
+    match is_date {
+        true => crdb_value::cast::cast(&time, SqlType::Timestamp, SqlType::Date, &ctx.env.format),
+        false => Ok(time),
+    }
+});
+
+/// Returns the bounds that follow from the comparison of a date or a timestamp with a wider type.
+fn time_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
+    let widened = |e: &Expr| match e {
+        Expr::Cast { expr, from: from @ (SqlType::Date | SqlType::Timestamp), to, .. }
+            if **expr == *column
+                && to.typmod < 0
+                && matches!(to.ty, SqlType::Timestamp | SqlType::TimestampTz) =>
+        {
+            Some(*from == SqlType::Date)
+        }
+        _ => None,
+    };
+    let Expr::Compare(_, left, right) = condition else { return Vec::new() };
+    let Some(((op, value), is_date)) =
+        comparison(condition, &|e| widened(e).is_some()).zip(widened(left).or(widened(right)))
+    else {
+        return Vec::new();
+    };
+    let bound = |op: CmpOp| {
+        let flags = [is_date, op == CmpOp::LtEq].map(|it| Expr::Const(Datum::Bool(it)));
+        (op, Expr::Call(FuncRef(&TIME_BOUND), [value.clone()].into_iter().chain(flags).collect()))
+    };
+    match op {
+        CmpOp::Eq => vec![bound(CmpOp::GtEq), bound(CmpOp::LtEq)],
+        CmpOp::Gt | CmpOp::GtEq => vec![bound(CmpOp::GtEq)],
+        CmpOp::Lt | CmpOp::LtEq => vec![bound(CmpOp::LtEq)],
+        CmpOp::NotEq => Vec::new(),
+    }
+}

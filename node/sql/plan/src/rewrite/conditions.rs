@@ -1,0 +1,129 @@
+//! The simplification of conditions, and the conditions that follow from an OR.
+
+use crdb_sql_expr::{CmpOp, Env, EvalCtx, Expr};
+use crdb_value::Datum;
+use crdb_value::stack::maybe_grow;
+
+use crate::logical::scalar::{may_fail, reads};
+use crate::logical::{ColumnId, ColumnIds, Node, Op, Query};
+
+/// Replaces the parameters with their values, and folds the constant expressions that result.
+pub(crate) fn bind_parameters(query: &mut Query, env: &Env, values: &[Datum]) {
+    let has_param = |e: &Expr| e.any(&mut |it| matches!(it, Expr::Param(_)));
+    query.rewrite_up(&mut |node| {
+        node.each_expr_mut(&mut |e| {
+            if !has_param(e) {
+                return;
+            }
+            e.replace(&mut |part| match part {
+                Expr::Param(at) => values.get(*at).cloned().map(Expr::Const),
+                _ => None,
+            });
+            // One that fails is kept, so that it fails only if it is evaluated.
+            let fold = |part: &Expr| part.eval(&EvalCtx::new(env), &[]).ok().map(Expr::Const);
+            e.replace(&mut |part| part.is_constant().then(|| fold(part)).flatten());
+        });
+    });
+}
+
+/// Splits conditions at their ANDs, removes constants and NOTs, and moves the common parts out of
+/// each OR.
+pub(super) fn simplify(query: &mut Query, _: &mut ColumnIds) {
+    query.rewrite_up(&mut |node| {
+        let conditions = match node {
+            Node::Unary(Op::Filter(conditions), _) => conditions,
+            Node::Join(join) => &mut join.conditions,
+            _ => return,
+        };
+        for condition in std::mem::take(conditions) {
+            add_conjuncts(condition, conditions);
+        }
+    });
+}
+
+/// Appends conditions that are all true exactly if `condition` is.
+fn add_conjuncts(condition: Expr, out: &mut Vec<Expr>) {
+    maybe_grow(|| match condition {
+        Expr::Const(Datum::Bool(true)) => {}
+        Expr::Const(_) => out.push(Expr::Const(Datum::Bool(false))),
+        Expr::And(a, b) => {
+            add_conjuncts(*a, out);
+            add_conjuncts(*b, out);
+        }
+        Expr::Not(e) => match *e {
+            Expr::Not(e) => add_conjuncts(*e, out),
+            Expr::Compare(op, a, b) => out.push(Expr::Compare(op.negated(), a, b)),
+            Expr::Const(value) => {
+                add_conjuncts(Expr::Const(Datum::Bool(value == Datum::Bool(false))), out)
+            }
+            e => out.push(Expr::Not(Box::new(e))),
+        },
+        Expr::Or(..) if !condition.is_volatile() => add_disjunction(&condition, out),
+        other => out.push(other),
+    });
+}
+
+fn add_disjunction(condition: &Expr, out: &mut Vec<Expr>) {
+    let mut branches: Vec<Vec<Expr>> = Vec::new();
+    for operand in condition.or_operands() {
+        let mut branch = Vec::new();
+        add_conjuncts(operand.clone(), &mut branch);
+        if !branch.contains(&Expr::Const(Datum::Bool(false))) {
+            branches.push(branch);
+        }
+    }
+    let Some((first, others)) = branches.split_first() else {
+        return out.push(Expr::Const(Datum::Bool(false)));
+    };
+    let is_common = |e: &&Expr| {
+        others.is_empty() || others.iter().all(|branch| branch.contains(e)) && !may_fail(e)
+    };
+    let common: Vec<Expr> = first.iter().filter(is_common).cloned().collect();
+    branches.iter_mut().for_each(|branch| branch.retain(|e| !common.contains(e)));
+    out.extend(common);
+    // A branch without conditions is always true.
+    let branches: Option<Vec<Expr>> = branches.into_iter().map(Expr::all_of).collect();
+    out.extend(branches.and_then(any_of));
+}
+
+/// Combines conditions with OR, or into an IN list if all compare one expression with values.
+fn any_of(branches: Vec<Expr>) -> Option<Expr> {
+    fn listed(e: &Expr) -> Option<(&Expr, &[Expr])> {
+        let (operand, values) = match e {
+            Expr::Compare(CmpOp::Eq, a, b) if a.is_row_independent() => {
+                (b, std::slice::from_ref(&**a))
+            }
+            Expr::Compare(CmpOp::Eq, a, b) => (a, std::slice::from_ref(&**b)),
+            Expr::InList { expr, list, negated: false } => (expr, list.as_slice()),
+            _ => return None,
+        };
+        values.iter().all(Expr::is_row_independent).then_some((operand, values))
+    }
+    let lists: Vec<_> = branches.iter().map(listed).collect::<Option<_>>().unwrap_or_default();
+    match lists.as_slice() {
+        [(operand, _), rest @ ..]
+            if !rest.is_empty() && rest.iter().all(|(it, _)| it == operand) =>
+        {
+            let list = lists.iter().flat_map(|(_, values)| *values).cloned().collect();
+            Some(Expr::InList { expr: Box::new((*operand).clone()), list, negated: false })
+        }
+        _ => Expr::any_of(branches),
+    }
+}
+
+/// Returns a condition that follows from an OR and reads none of the `other` columns, if each
+/// branch has such a part.
+pub(crate) fn implied_for(condition: &Expr, is_other: &dyn Fn(ColumnId) -> bool) -> Option<Expr> {
+    if !matches!(condition, Expr::Or(..)) || condition.is_volatile() {
+        return None;
+    }
+    let own_part = |branch: &Expr| {
+        let parts =
+            branch.and_operands().into_iter().filter_map(|part| match reads(part, is_other) {
+                true => maybe_grow(|| implied_for(part, is_other)),
+                false => (!part.is_row_independent() && !may_fail(part)).then(|| part.clone()),
+            });
+        Expr::all_of(parts)
+    };
+    any_of(condition.or_operands().into_iter().map(own_part).collect::<Option<_>>()?)
+}

@@ -1,0 +1,37 @@
+//! The rewrites: rules that normalize a logical plan without changing its result.
+//!
+//! Invariants:
+//! 1. A volatile expression is neither repeated nor dropped.
+//! 2. An expression that may fail stays behind the conditions of its own query that guard it.
+//! 3. Only leakproof conditions pass a security barrier.
+
+mod conditions;
+mod correlation;
+mod hoist;
+mod outer_joins;
+mod prune;
+mod pushdown;
+mod subqueries;
+mod with_queries;
+
+pub(crate) use conditions::{bind_parameters, implied_for};
+pub(crate) use pushdown::Pushdown;
+
+use crate::logical::{ColumnIds, Query};
+
+type Rule = fn(&mut Query, &mut ColumnIds);
+
+/// The rewrites with their names, in the order in which they run.
+pub(crate) const REWRITES: &[(&str, Rule)] = &[
+    ("inline WITH queries", with_queries::inline),
+    ("simplify conditions", conditions::simplify),
+    ("mirror right joins", outer_joins::mirror),
+    ("join EXISTS and IN", subqueries::join_existence_tests),
+    ("join scalar subqueries", subqueries::join_scalars),
+    ("join LATERAL subqueries", subqueries::join_laterals),
+    ("join uncorrelated IN", subqueries::join_slots),
+    ("hoist computed columns", hoist::hoist),
+    ("make outer joins inner", outer_joins::reduce),
+    ("push conditions down", pushdown::push_down),
+    ("drop unused columns and joins", prune::prune),
+];

@@ -1,0 +1,114 @@
+//! A property test: random queries give the same rows with the optimizer, without it, and on
+//! PostgreSQL.
+#![expect(clippy::print_stdout, reason = "a failed test shows its schema")]
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, Command, Stdio};
+
+use crdb_sql::{Limits, Session};
+
+use super::generator::Generator;
+use crate::harness::{Cluster, block_on, row_texts, rows, run};
+
+const QUERIES_PER_SCHEMA: usize = 50;
+/// The line that `psql` prints after each result.
+const END: &str = "end of result";
+
+/// The rows of a query, sorted unless it orders them.
+type Rows = Vec<String>;
+
+fn normalized(mut rows: Rows, is_ordered: bool) -> Rows {
+    if !is_ordered {
+        rows.sort();
+    }
+    rows
+}
+
+fn result(session: &mut Session, (query, is_ordered): &(String, bool)) -> Rows {
+    let result = block_on(run(session, query)).unwrap_or_else(|error| panic!("{query}: {error:?}"));
+    normalized(row_texts(session, &result), *is_ordered)
+}
+
+/// A temporary PostgreSQL server, which stops when its standard input is closed.
+struct Postgres {
+    child: Child,
+    /// The connection string.
+    login: String,
+}
+
+impl Postgres {
+    fn start() -> Self {
+        let script = "echo host=localhost port=$PGPORT user=$PGUSER password=$PGPASSWORD dbname=postgres; cat";
+        let mut command = Command::new("pg_virtualenv");
+        command.args(["-t", "sh", "-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = command.spawn().expect("PostgreSQL: apt-get install postgresql");
+        let mut lines = BufReader::new(child.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
+        let login = lines.find(|line| line.starts_with("host=")).expect("a running server");
+        Self { child, login }
+    }
+}
+
+impl Drop for Postgres {
+    fn drop(&mut self) {
+        self.child.wait().ok();
+    }
+}
+
+fn postgres_results(server: &Postgres, schema: &[String], queries: &[(String, bool)]) -> Vec<Rows> {
+    let mut psql = Command::new("psql");
+    psql.arg(&server.login);
+    psql.args(["-XAtq", "-F ", "-Pnull=NULL", "-vON_ERROR_STOP=1", "-cBEGIN", "-cSET jit = off"]);
+    psql.args(schema.iter().map(|it| format!("-c{it}")));
+    psql.args(queries.iter().flat_map(|(it, _)| [format!("-c{it}"), format!("-c\\echo {END}")]));
+    let output = psql.stderr(Stdio::inherit()).output().expect("psql");
+    assert!(output.status.success());
+    let text = String::from_utf8(output.stdout).unwrap();
+    let results = text.split(END).map(|rows| rows.trim().lines().map(str::to_owned).collect());
+    results.zip(queries).map(|(rows, (_, is_ordered))| normalized(rows, *is_ordered)).collect()
+}
+
+fn check(seed: u64, postgres: Option<&Postgres>) {
+    let mut generator = Generator::new(seed);
+    let spill_bytes = 1 << (seed % 32);
+    let cluster = Cluster::with_changed_limits(1, seed, |limits| Limits { spill_bytes, ..limits });
+    cluster.set_regions(&["eu", "us"]);
+    let (mut on, mut off) = (cluster.session(0), cluster.session(0));
+    let dialect = generator.pick(&["postgresql", "cockroachdb"]);
+    let settings =
+        format!("SET dialect = {}", if postgres.is_some() { "postgresql" } else { dialect });
+    let (common, own) = generator.schema();
+    let schema = [common.as_slice(), &own].concat();
+    for statement in std::iter::once(&settings).chain(&schema) {
+        block_on(rows(&mut on, statement));
+    }
+    block_on(rows(&mut off, &format!("{settings}; SET enable_optimizer = off")));
+    let queries: Vec<_> = (0..QUERIES_PER_SCHEMA).map(|_| generator.query()).collect();
+    let mut postgres = postgres.map(|it| postgres_results(it, &common, &queries).into_iter());
+    for query in &queries {
+        let (optimized, as_written) = (result(&mut on, query), result(&mut off, query));
+        let expected =
+            postgres.as_mut().map_or_else(|| as_written.clone(), |it| it.next().unwrap());
+        if optimized != expected || as_written != expected {
+            println!("CRDB_SEED={seed}\n{settings};\n{};\n{};", schema.join(";\n"), query.0);
+            assert_eq!(optimized, expected, "with the optimizer");
+            assert_eq!(as_written, expected, "without the optimizer");
+        }
+    }
+}
+
+fn check_queries(count: usize, postgres: Option<&Postgres>) {
+    let seed = crdb_testkit::seed();
+    (0..count.div_ceil(QUERIES_PER_SCHEMA) as u64)
+        .for_each(|nth| check(seed.wrapping_add(nth), postgres));
+}
+
+#[test]
+fn the_optimizer_changes_no_result() {
+    check_queries(400, None);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: cargo xtask soak queries"]
+fn results_equal_those_of_postgresql() {
+    check_queries(100_000, Some(&Postgres::start()));
+}

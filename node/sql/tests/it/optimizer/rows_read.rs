@@ -1,0 +1,196 @@
+//! The rows that common queries read, as EXPLAIN ANALYZE reports them.
+
+use crdb_sql::{Limits, Session};
+
+use crate::harness::{Cluster, block_on, row_texts, rows, run_params};
+
+const SCHEMA: &str = "SET dialect = postgresql;
+    CREATE TABLE customers (id int PRIMARY KEY, email text UNIQUE);
+    CREATE TABLE orders (id int PRIMARY KEY, customer int NOT NULL, created timestamp NOT NULL,
+        day date, shipped int, status text, total int);
+    CREATE TABLE items (id int PRIMARY KEY, order_id int, product int);
+    CREATE TABLE payments (id int PRIMARY KEY, order_id int);
+    CREATE TABLE products (id int PRIMARY KEY, name text);
+    CREATE INDEX ON orders (customer, created); CREATE INDEX ON orders (created, id);
+    CREATE INDEX ON orders (shipped); CREATE INDEX ON orders (status); CREATE INDEX ON orders (day);
+    CREATE INDEX ON items (order_id); CREATE INDEX ON items (product);
+    CREATE INDEX ON payments (order_id);
+    CREATE VIEW order_lines AS
+        SELECT o.customer, i.product FROM orders o JOIN items i ON i.order_id = o.id;
+    INSERT INTO customers SELECT n, 'c' || n FROM generate_series(0, 399) n;
+    INSERT INTO orders SELECT n, n % 400, timestamp '2020-01-01' + n * interval '1 hour',
+        date '2020-01-01' + n, nullif(n % 700, 0), CASE WHEN n % 200 = 0 THEN 'open' ELSE 'done' END,
+        n % 97 FROM generate_series(0, 1999) n;
+    INSERT INTO items SELECT n, n / 2, n % 500 FROM generate_series(0, 3999) n;
+    INSERT INTO payments SELECT n, n FROM generate_series(0, 1989) n;
+    INSERT INTO products SELECT n, 'p' FROM generate_series(0, 499) n;
+    ANALYZE customers; ANALYZE orders; ANALYZE items; ANALYZE payments; ANALYZE products";
+
+/// Queries with the number of rows that they need. Each may read three times as many rows and
+/// index entries.
+const QUERIES: &[(u64, &str)] = &[
+    (
+        10,
+        "SELECT id FROM orders WHERE (created, id) > ('2020-03-01', 1440) ORDER BY created, id LIMIT 10",
+    ),
+    (
+        20,
+        "SELECT * FROM orders o JOIN customers c ON c.id = o.customer
+          ORDER BY o.created DESC, o.id DESC LIMIT 10",
+    ),
+    (
+        20,
+        "SELECT * FROM orders o LEFT JOIN customers c ON c.id = o.customer
+          ORDER BY o.created DESC, o.id DESC LIMIT 10",
+    ),
+    (10, "SELECT id FROM orders ORDER BY shipped LIMIT 10"),
+    (12, "SELECT id FROM orders ORDER BY created DESC, total, id LIMIT 10"),
+    (
+        10,
+        "SELECT * FROM (SELECT id, created FROM orders) s ORDER BY created DESC, id DESC LIMIT 10",
+    ),
+    (11, "SELECT id FROM orders UNION ALL SELECT id FROM items ORDER BY id LIMIT 10"),
+    (52, "SELECT customer, count(*) FROM orders GROUP BY customer ORDER BY customer LIMIT 10"),
+    (
+        11,
+        "SELECT * FROM orders o LEFT JOIN payments y ON y.order_id = o.id
+          JOIN customers c ON c.id = o.customer WHERE c.email = 'c77'",
+    ),
+    (6, "SELECT * FROM orders o LEFT JOIN customers c ON c.id = o.customer WHERE c.email = 'c77'"),
+    (6, "SELECT * FROM orders o RIGHT JOIN customers c ON c.id = o.customer WHERE c.id = 77"),
+    (
+        5,
+        "SELECT * FROM orders o LEFT JOIN (items i JOIN products p ON p.id = i.product)
+         ON i.order_id = o.id WHERE o.id = 77",
+    ),
+    (
+        16,
+        "SELECT * FROM orders o
+          WHERE EXISTS (SELECT 1 FROM items i WHERE i.order_id = o.id AND i.product = 77)",
+    ),
+    (2400, "SELECT * FROM customers c WHERE EXISTS (SELECT 1 FROM orders o WHERE o.total = c.id)"),
+    (
+        5,
+        "SELECT * FROM (SELECT customer, count(*) FROM orders GROUP BY customer) v
+         WHERE customer = 77",
+    ),
+    (
+        5,
+        "SELECT * FROM (SELECT customer, rank() OVER (PARTITION BY customer ORDER BY total)
+         FROM orders) v WHERE customer = 77",
+    ),
+    (
+        5,
+        "SELECT * FROM (SELECT DISTINCT ON (customer) * FROM orders ORDER BY customer, total) v
+         WHERE customer = 77",
+    ),
+    (
+        3,
+        "SELECT * FROM orders o JOIN (SELECT order_id, max(id) FROM items GROUP BY order_id) i
+         ON i.order_id = o.id WHERE o.id = 77",
+    ),
+    (16, "SELECT * FROM customers c JOIN order_lines v ON v.customer = c.id WHERE c.email = 'c77'"),
+    (
+        12,
+        "SELECT * FROM orders o JOIN customers c ON c.id = o.customer
+          WHERE c.email = 'c7' AND o.total > 5 OR c.email = 'c8' AND o.total > 50",
+    ),
+    (
+        12,
+        "SELECT * FROM orders o, customers c WHERE c.id = o.customer AND c.email = 'c7'
+          OR c.id = o.customer AND c.email = 'c8'",
+    ),
+    (
+        20,
+        "SELECT * FROM orders a JOIN orders b
+          ON b.created BETWEEN a.created AND a.created + interval '2 hours' WHERE a.customer = 77",
+    ),
+    (10, "SELECT id, total FROM orders WHERE status = 'open'"),
+    (2, "SELECT max(id), max(created) FROM orders"),
+    (11, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1991 - interval '3 days'"),
+    (
+        16,
+        "DELETE FROM payments y
+          WHERE EXISTS (SELECT 1 FROM items i WHERE i.order_id = y.order_id AND i.product = 77)",
+    ),
+];
+
+fn total_rows_read(lines: &[String]) -> u64 {
+    let total = lines.iter().find_map(|line| line.strip_prefix("total rows read: "));
+    total.expect("a total").parse().unwrap()
+}
+
+fn rows_read_for(session: &mut Session, query: &str, value: &str) -> u64 {
+    let result = block_on(run_params(session, &format!("EXPLAIN ANALYZE {query}"), &[Some(value)]));
+    total_rows_read(&row_texts(session, &result.unwrap()))
+}
+
+#[test]
+fn queries_read_few_more_rows_than_they_need() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, SCHEMA));
+    let mut failures = Vec::new();
+    for (needed, query) in QUERIES {
+        let lines = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        if !(1..=3 * needed).contains(&total_rows_read(&lines)) {
+            failures.push(format!("{query}\n{}", lines.join("\n")));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+
+    let query = "SELECT total FROM orders WHERE status = $1";
+    assert_eq!(["open", "done"].map(|it| rows_read_for(&mut session, query, it)), [20, 2000]);
+    block_on(rows(&mut session, "SET plan_cache_mode = force_generic_plan"));
+    assert_eq!(rows_read_for(&mut session, query, "open"), 2000);
+}
+
+#[test]
+fn the_values_of_a_table_that_is_bound_to_a_region_stay_out_of_its_statistics() {
+    let cluster = Cluster::new(1);
+    cluster.set_regions(&["eu", "us"]);
+    let mut session = cluster.session(0);
+    let estimate = "ANALYZE t; EXPLAIN SELECT * FROM t WHERE k < 500";
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t SELECT generate_series(0, 999)",
+    ));
+    let mut has_histogram = || {
+        let plan = block_on(rows(&mut session, estimate)).join("\n");
+        block_on(rows(
+            &mut session,
+            "ALTER TABLE t CONFIGURE ZONE USING constraints = '[+region=eu]'",
+        ));
+        let count = plan.rsplit_once("estimated row count: ").expect("an estimate").1;
+        (490..=510).contains(&count.lines().next().unwrap().parse().unwrap())
+    };
+    assert_eq!([has_histogram(), has_histogram()], [true, false]);
+}
+
+#[test]
+fn subqueries_larger_than_the_memory_limit_are_answered() {
+    let small = |_| Limits {
+        memory_bytes: 1 << 20,
+        spill_bytes: 128 << 10,
+        batch_rows: 100,
+        scan_rows: 100,
+        ..Limits::default()
+    };
+    let cluster = Cluster::with_changed_limits(1, 0, small);
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, "CREATE TABLE big (k int PRIMARY KEY, s text)"));
+    for from in (0..2000).step_by(100) {
+        let values = format!(
+            "SELECT n, lpad(n::text, 1000, 'x') FROM generate_series({from}, {from} + 99) n"
+        );
+        block_on(rows(&mut session, &format!("INSERT INTO big {values}")));
+    }
+    let is_listed = "lpad(n::text, 1000, 'x') IN (SELECT s FROM big)";
+    let exists = "EXISTS (SELECT 1 FROM big WHERE s = lpad(n::text, 1000, 'x') OR k = -n)";
+    for (condition, count) in
+        [(is_listed.to_owned(), "10"), (format!("NOT {is_listed}"), "5"), (exists.to_owned(), "10")]
+    {
+        let query = format!("SELECT count(*) FROM generate_series(1990, 2004) n WHERE {condition}");
+        assert_eq!(block_on(rows(&mut session, &query)), [count], "{query}");
+    }
+}

@@ -1,0 +1,49 @@
+-- The logical plan before and after each rewrite that changes it.
+
+CREATE TABLE a (id int PRIMARY KEY, x int, y int)
+
+CREATE TABLE b (id int PRIMARY KEY, a int, z int)
+
+-- WITH queries
+
+EXPLAIN (REWRITES) WITH w AS (SELECT id, x FROM a) SELECT x FROM w WHERE id = 1
+
+-- Conditions
+
+EXPLAIN (REWRITES) SELECT x FROM a, b WHERE a.id = b.a AND x = 1 AND z = 1 OR a.id = b.a AND x = 2 AND z = 2
+
+-- Outer joins
+
+EXPLAIN (REWRITES) SELECT x FROM a LEFT JOIN b ON a.id = b.a WHERE z = 1
+
+EXPLAIN (REWRITES) SELECT x FROM a RIGHT JOIN b ON a.id = b.a
+
+-- Subqueries
+
+EXPLAIN (REWRITES) SELECT x FROM a WHERE EXISTS (SELECT 1 FROM b WHERE b.a = a.id)
+
+EXPLAIN (REWRITES) SELECT x FROM a WHERE NOT EXISTS (SELECT 1 FROM b WHERE b.a = a.id)
+
+EXPLAIN (REWRITES) SELECT x FROM a WHERE y IN (SELECT z FROM b WHERE b.a = a.id)
+
+EXPLAIN (REWRITES) SELECT (SELECT count(*) FROM b WHERE b.a = a.id) FROM a
+
+EXPLAIN (REWRITES) SELECT x, z FROM a, LATERAL (SELECT z FROM b WHERE b.a = a.id) s
+
+-- Conditions move through grouping, windows and equal columns.
+
+EXPLAIN (REWRITES) SELECT n FROM a JOIN (SELECT a, count(*) AS n FROM b GROUP BY a) g ON g.a = a.id WHERE a.id = 1
+
+EXPLAIN (REWRITES) SELECT * FROM (SELECT x, rank() OVER (PARTITION BY x ORDER BY y) FROM a) w WHERE x = 1 AND rank = 1
+
+-- Unused columns and joins
+
+EXPLAIN (REWRITES) SELECT z FROM (SELECT z, x + 1 FROM b LEFT JOIN a ON a.id = b.a) s
+
+-- The other options
+
+EXPLAIN (FORMAT JSON) SELECT x FROM a WHERE id = 1
+
+SET enable_optimizer = off
+
+EXPLAIN SELECT x FROM a WHERE EXISTS (SELECT 1 FROM b WHERE b.a = a.id)

@@ -1,0 +1,33 @@
+-- Uncommon forms that PostgreSQL or CockroachDB accepts.
+
+CREATE TABLE t (k int PRIMARY KEY, v int)
+
+INSERT INTO t VALUES (1, 1), (2, 2)
+
+SELECT date(timestamp '2020-01-02 03:04'), float8(k) FROM t ORDER BY k
+
+SELECT k, count(*) FROM t LEFT JOIN t w USING (k) GROUP BY k ORDER BY k
+
+SELECT (SELECT max(v) FROM t u WHERE u.k <= t.k) FROM t GROUP BY (SELECT max(v) FROM t u WHERE u.k <= t.k) ORDER BY 1
+
+SELECT * FROM t a, LATERAL (SELECT a.*) b ORDER BY 1
+
+SELECT k FROM t WHERE (k, v) = (SELECT 1, 1)
+
+SELECT ((SELECT 1) UNION SELECT 1)
+
+SELECT timestamptz '2020-01-01 10:00 PST', timestamptz '2020-01-01 10:00Z' AT TIME ZONE 'jst'
+
+SELECT j['a'][1], j['a']['0'], j['b'] FROM (VALUES ('{"a": [5, 6]}'::jsonb)) v (j)
+
+SELECT to_json(x) FROM (SELECT 1 AS a, 1 AS a) x
+
+WITH RECURSIVE a AS (SELECT * FROM b), b AS (SELECT 1 AS n) SELECT * FROM a
+
+SELECT * FROM generate_series(timestamptz '2020-01-01', 'infinity', interval '1 day') LIMIT 1
+
+SELECT round(1.25::float8, 1), round(15, -1), round(1.25, 1), round('1.25', 1)
+
+CREATE TABLE lists (l int[])
+
+INSERT INTO lists VALUES (ARRAY[]), (ARRAY[NULL]) RETURNING l
