@@ -19,9 +19,9 @@ use crdb_sql_expr::row_memory;
 use crdb_sql_plan::physical::{KeyProbe, Reference, TableRules, WriteRules};
 use crdb_value::{Datum, Result, Row, RowMap, SqlError, cast};
 
-use super::change::{delete_rows, update_rows};
 use super::foreign_key::{ProbeScan, check_at_end, check_early};
 use super::rows::complete_row;
+use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 use crate::apply::default_value;
 use crate::build::build;
@@ -128,7 +128,7 @@ async fn delete_referencing(
     for values in key_chunks(ctx, probe, &changes) {
         let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
         while let Some(rows) = scan.next(ctx).await? {
-            delete_rows(ctx, child, &rows).await?;
+            write_rows(ctx, child, Changes::Delete(&rows)).await?;
         }
     }
     Ok(())
@@ -245,7 +245,9 @@ impl TableUpdates {
                 complete_row(ctx, child, new)?;
                 ctx.reserve_memory(row_memory(new).saturating_sub(bytes))?;
             }
-            update_rows(ctx, child, updates, true).await.map(drop)
+            write_rows(ctx, child, Changes::Update { rows: updates, checks_keys: true })
+                .await
+                .map(drop)
         };
         let written = Box::pin(written).await;
         ctx.replaced_env = before;

@@ -5,7 +5,7 @@ use crdb_sql_catalog::encoding::encode_row_key;
 use crdb_sql_plan::physical::{ApplyItem, TableRules};
 use crdb_value::{Datum, Result, Row};
 
-use super::writer::RowWriter;
+use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 use crate::apply::default_value;
 use crate::build::build;
@@ -62,7 +62,8 @@ pub async fn fill_rows(ctx: &mut ExecCtx<'_>, rules: &TableRules, rows: Vec<Row>
     for mut row in rows {
         ctx.yield_budget.spend().await?;
         fill_row(ctx, rules, &mut row).await?;
-        RowWriter(&rules.table).replace(ctx, encode_row_key(&rules.table, &row), &row).await?;
+        write_rows(ctx, rules, Changes::Overwrite(encode_row_key(&rules.table, &row), &row))
+            .await?;
     }
     Ok(())
 }

@@ -12,12 +12,11 @@ use crdb_sql_catalog::encoding::{RowDecoder, encode_row_key};
 use crdb_sql_plan::physical::{Conflict, IndexWriter, InsertPlan};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
-use super::change::update_rows;
 use super::entries::{index_entry, lock_all, rival_keys};
 use super::policy::{CheckedRow, check_policies};
-use super::rows::{apply_assignments, complete_row, insert_rows};
+use super::rows::{apply_assignments, complete_row};
 use super::unique::{identity, lock_keys, lock_rows};
-use super::writer::RowWriter;
+use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 use crate::apply::apply;
 use crate::build::build;
@@ -202,7 +201,12 @@ impl NewRows {
         written: &mut Vec<Row>,
     ) -> Result<()> {
         let Self { keys, rows } = std::mem::take(self);
-        insert_rows(ctx, &plan.rules.target, keys, &rows, !plan.resolves_primary_key).await?;
+        write_rows(
+            ctx,
+            &plan.rules.target,
+            Changes::Insert { keys, rows: &rows, checks_keys: !plan.resolves_primary_key },
+        )
+        .await?;
         written.extend(rows);
         Ok(())
     }
@@ -235,7 +239,7 @@ pub(super) async fn resolve_conflicts(
             let Some(old) = keys.iter().find_map(|key| found.get(key)).cloned() else {
                 seen.extend(ctx, keys)?;
                 if blind {
-                    RowWriter(table).replace(ctx, key, &row).await?;
+                    write_rows(ctx, &plan.rules.target, Changes::Overwrite(key, &row)).await?;
                     written.push(row);
                     continue;
                 }
@@ -258,11 +262,13 @@ pub(super) async fn resolve_conflicts(
             }
             let keys = arbiter_keys(ctx, plan, &encode_row_key(table, &new), &new)?;
             seen.extend(ctx, keys)?;
-            update_rows(
+            write_rows(
                 ctx,
                 &plan.rules.target,
-                vec![(Arc::unwrap_or_clone(old), new.clone())],
-                true,
+                Changes::Update {
+                    rows: vec![(Arc::unwrap_or_clone(old), new.clone())],
+                    checks_keys: true,
+                },
             )
             .await?;
             written.push(new);

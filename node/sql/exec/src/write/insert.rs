@@ -12,8 +12,9 @@ use crdb_value::{Datum, Result, Row, SqlType};
 use super::cascade::relieve_queue;
 use super::conflict::{WrittenKeys, resolve_conflicts};
 use super::policy::{CheckedRow, check_policies};
-use super::rows::{WriteOutcome, complete_row, evaluate_returning, insert_rows};
+use super::rows::{WriteOutcome, complete_row, evaluate_returning};
 use super::unique::{identity, unique_violation};
+use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 use crate::apply::default_value;
 use crate::build::build;
@@ -211,6 +212,7 @@ async fn insert_new(
         }
     }
     let (keys, rows): (Vec<Key>, Vec<Row>) = rows.into_iter().unzip();
-    insert_rows(ctx, rules, keys, &rows, check_absent).await?;
+    write_rows(ctx, rules, Changes::Insert { keys, rows: &rows, checks_keys: check_absent })
+        .await?;
     Ok(rows)
 }

@@ -11,11 +11,8 @@ use crdb_sql_plan::physical::{AlterationRules, RowConversion, TableRules};
 use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
 
 use super::computed::compute_columns;
-use super::entries::RowChange;
-use super::unique::{self, unique_violation};
-use super::writer::{RowWriter, write_dependents};
+use super::unique::unique_violation;
 use crate::ExecCtx;
-use crate::staged_writes::StagedChange;
 use crate::txn::NewKeys;
 
 /// The result of a writing statement.
@@ -45,7 +42,12 @@ pub async fn commit_statement(
 }
 
 /// Returns the error for an inserted key that turned out to exist.
-fn duplicate_key_error(ctx: &ExecCtx<'_>, table: &TableDesc, rows: &[Row], key: &Key) -> SqlError {
+pub(super) fn duplicate_key_error(
+    ctx: &ExecCtx<'_>,
+    table: &TableDesc,
+    rows: &[Row],
+    key: &Key,
+) -> SqlError {
     if let Some(row) = rows.iter().find(|row| encode_row_key(table, row) == *key) {
         return unique_violation(ctx, table, row);
     }
@@ -54,72 +56,6 @@ fn duplicate_key_error(ctx: &ExecCtx<'_>, table: &TableDesc, rows: &[Row], key: 
         // The key was absent when it was locked, so this is a conflict with another transaction.
         _ => SqlError::retry(Retry::Conflict, crdb_kv::RetryCause::Serializable.to_string()),
     }
-}
-
-/// Inserts rows with their index entries. If `check_absent` is set, first checks that their keys do
-/// not exist.
-pub(super) async fn insert_rows(
-    ctx: &mut ExecCtx<'_>,
-    rules: &TableRules,
-    keys: Vec<Key>,
-    rows: &[Row],
-    check_absent: bool,
-) -> Result<()> {
-    if ctx.staged.is_some() {
-        for (key, row) in keys.into_iter().zip(rows) {
-            ctx.stage(key, StagedChange::Insert(row.clone())).await?;
-        }
-        return Ok(());
-    }
-    let table = &rules.table;
-    let sends = check_absent && prefers_flush(ctx, table, rows.len())?;
-    let is_checked = check_absent && !sends;
-    if is_checked {
-        unique::check_absent(ctx, table, &keys, rows).await?;
-    }
-    if rules.has_dependents() {
-        let changes: Vec<_> =
-            rows.iter().map(|row| RowChange { old: None, new: Some(row) }).collect();
-        if let Err(error) = write_dependents(ctx, rules, &changes).await {
-            if let Some(key) = ctx.txn.duplicate.take() {
-                return Err(duplicate_key_error(ctx, table, rows, &key));
-            }
-            // A duplicate primary key is reported first, as in PostgreSQL.
-            if error.code == SqlState::UNIQUE_VIOLATION && !is_checked {
-                unique::check_absent(ctx, table, &keys, rows).await?;
-            }
-            return Err(error);
-        }
-    }
-    write_new_rows(ctx, table, keys, rows, sends).await
-}
-
-/// Whether new keys are better checked by flushing them than by reading them. The commit of a large
-/// transaction would have to revalidate the reads among its own intents.
-pub(super) fn prefers_flush(ctx: &mut ExecCtx<'_>, table: &TableDesc, rows: usize) -> Result<bool> {
-    Ok(rows >= ctx.limits.unchecked_insert_rows
-        && !table.has_listed_prefixes()
-        && ctx.txn.has_intents()?)
-}
-
-/// Writes rows to keys of the primary index that must not exist. With `sends`, flushes them.
-pub(super) async fn write_new_rows(
-    ctx: &mut ExecCtx<'_>,
-    table: &TableDesc,
-    keys: Vec<Key>,
-    rows: &[Row],
-    sends: bool,
-) -> Result<()> {
-    for (row, key) in rows.iter().zip(keys) {
-        ctx.yield_budget.spend().await?;
-        if let NewKeys::Exists(key) = RowWriter(table).insert(ctx, key, row).await? {
-            return Err(duplicate_key_error(ctx, table, rows, &key));
-        }
-    }
-    if sends && let NewKeys::Exists(key) = ctx.txn.flush().await? {
-        return Err(duplicate_key_error(ctx, table, rows, &key));
-    }
-    Ok(())
 }
 
 impl ExecCtx<'_> {

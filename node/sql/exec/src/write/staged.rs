@@ -24,9 +24,10 @@ use crdb_sql_runtime::temp::{Run, StoredRows};
 use crdb_value::{Result, Row, SqlError};
 
 use super::cascade::{finish_statement, run_actions};
-use super::change::{delete_rows, run_delete, run_update, update_rows};
+use super::change::{run_delete, run_update};
 use super::insert::run_insert;
-use super::rows::{WriteOutcome, insert_rows};
+use super::rows::WriteOutcome;
+use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 use crate::pending_keys::DeferredChecks;
 use crate::staged_writes::{StagedRows, StagedWrites};
@@ -109,17 +110,30 @@ async fn write_parts(ctx: &mut ExecCtx<'_>, parts: &mut [(&WriteRules, StagedRow
             let target = &rules.target;
             let count = match phase {
                 Phase::Deletes => {
-                    delete_rows(ctx, target, &rows.deletes).await?;
+                    write_rows(ctx, target, Changes::Delete(&rows.deletes)).await?;
                     rows.deletes.len()
                 }
                 Phase::Updates => {
                     let count = rows.updates.len();
-                    update_rows(ctx, target, std::mem::take(&mut rows.updates), true).await?;
+                    write_rows(
+                        ctx,
+                        target,
+                        Changes::Update {
+                            rows: std::mem::take(&mut rows.updates),
+                            checks_keys: true,
+                        },
+                    )
+                    .await?;
                     count
                 }
                 Phase::Inserts => {
                     let (keys, new): (_, Vec<Row>) = rows.inserts.drain(..).unzip();
-                    insert_rows(ctx, target, keys, &new, true).await?;
+                    write_rows(
+                        ctx,
+                        target,
+                        Changes::Insert { keys, rows: &new, checks_keys: true },
+                    )
+                    .await?;
                     new.len()
                 }
             };
