@@ -1,19 +1,22 @@
-//! The work of schema change jobs on a chunk of existing rows: writing their index entries, and
-//! validating new constraints. The caller has read the rows in the same serializable transaction.
+//! The work of schema change jobs on a chunk of existing rows: writing their new columns and index
+//! entries, and validating new constraints. The caller has read the rows in the same serializable
+//! transaction.
 
 use std::collections::HashSet;
 
 use crdb_keys::Key;
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::elements::IndexState;
-use crdb_sql_catalog::encoding::IndexEntry;
+use crdb_sql_catalog::encoding::{IndexEntry, encode_row_key};
 use crdb_sql_expr::Expr;
-use crdb_sql_plan::physical::{IndexWriter, RowConversion, TableRules};
+use crdb_sql_plan::physical::{ApplyItem, IndexWriter, RowConversion, TableRules};
 use crdb_sql_runtime::kv::Batch;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
+use super::computed::fill_row;
 use super::entries::{format_key, index_entry, rival_keys};
 use super::foreign_key::{orphan_error, referencing_value, retain_orphans};
+use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 
 /// Writes the entries of `rows` in the indexes that are being built.
@@ -136,6 +139,23 @@ pub async fn validate_rows(ctx: &mut ExecCtx<'_>, rules: &TableRules, rows: &[Ro
         if let Some(value) = values.first() {
             return Err(orphan_error(ctx, key, value));
         }
+    }
+    Ok(())
+}
+
+/// Writes stored rows again with the values of their new columns, which no index or constraint
+/// reads yet.
+pub async fn fill_rows(ctx: &mut ExecCtx<'_>, rules: &TableRules, rows: Vec<Row>) -> Result<()> {
+    let lacks_value =
+        |row: &&Row| rules.fills.iter().any(|(at, _)| row.get(*at).is_some_and(Datum::is_null));
+    let calls = rules.fills.iter().flat_map(|(_, default)| &default.calls);
+    let sequences = calls.filter_map(ApplyItem::drawn_sequence).collect();
+    ctx.reserve_values(sequences, rows.iter().filter(lacks_value).count()).await?;
+    for mut row in rows {
+        ctx.yield_budget.spend().await?;
+        fill_row(ctx, rules, &mut row).await?;
+        write_rows(ctx, rules, Changes::Overwrite(encode_row_key(&rules.table, &row), &row))
+            .await?;
     }
     Ok(())
 }

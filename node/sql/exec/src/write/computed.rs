@@ -1,11 +1,9 @@
 //! The values that no statement supplies: those of generated columns, and those that the existing
 //! rows get for a new column.
 
-use crdb_sql_catalog::encoding::encode_row_key;
-use crdb_sql_plan::physical::{ApplyItem, TableRules};
-use crdb_value::{Datum, Result, Row};
+use crdb_sql_plan::physical::TableRules;
+use crdb_value::{Result, Row};
 
-use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 use crate::apply::default_value;
 use crate::build::build;
@@ -49,21 +47,4 @@ pub(super) async fn fill_row(
     compute_chosen(ctx, rules, row, |at| {
         rules.table.columns.get(at).is_some_and(|it| !it.is_public())
     })
-}
-
-/// Writes stored rows again with the values of their new columns, which no index or constraint
-/// reads yet.
-pub async fn fill_rows(ctx: &mut ExecCtx<'_>, rules: &TableRules, rows: Vec<Row>) -> Result<()> {
-    let lacks_value =
-        |row: &&Row| rules.fills.iter().any(|(at, _)| row.get(*at).is_some_and(Datum::is_null));
-    let calls = rules.fills.iter().flat_map(|(_, default)| &default.calls);
-    let sequences = calls.filter_map(ApplyItem::drawn_sequence).collect();
-    ctx.reserve_values(sequences, rows.iter().filter(lacks_value).count()).await?;
-    for mut row in rows {
-        ctx.yield_budget.spend().await?;
-        fill_row(ctx, rules, &mut row).await?;
-        write_rows(ctx, rules, Changes::Overwrite(encode_row_key(&rules.table, &row), &row))
-            .await?;
-    }
-    Ok(())
 }

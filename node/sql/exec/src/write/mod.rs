@@ -32,10 +32,9 @@ mod unique;
 mod verify;
 mod writer;
 
-pub use backfill::{backfill_indexes, validate_rows};
+pub use backfill::{backfill_indexes, fill_rows, validate_rows};
 pub use cascade::finish_statement;
 pub use change::{run_delete, run_update};
-pub use computed::fill_rows;
 pub use foreign_key::check_deferred;
 pub use insert::run_insert;
 pub use problem::{Problem, ProblemKind};

@@ -24,9 +24,9 @@ fn normalized(mut rows: Rows, is_ordered: bool) -> Rows {
     rows
 }
 
-fn result(session: &mut Session, (query, is_ordered): &(String, bool)) -> Rows {
-    let result = block_on(run(session, query)).unwrap_or_else(|error| panic!("{query}: {error:?}"));
-    normalized(row_texts(session, &result), *is_ordered)
+fn result(session: &mut Session, (query, is_ordered): &(String, bool)) -> Result<Rows, String> {
+    let result = block_on(run(session, query)).map_err(|error| format!("{error:?}"))?;
+    Ok(normalized(row_texts(session, &result), *is_ordered))
 }
 
 /// A temporary PostgreSQL server, which stops when its standard input is closed.
@@ -87,11 +87,12 @@ fn check(seed: u64, postgres: Option<&Postgres>) {
     for query in &queries {
         let (optimized, as_written) = (result(&mut on, query), result(&mut off, query));
         let expected =
-            postgres.as_mut().map_or_else(|| as_written.clone(), |it| it.next().unwrap());
-        if optimized != expected || as_written != expected {
+            postgres.as_mut().map_or_else(|| as_written.clone(), |it| Ok(it.next().unwrap()));
+        if optimized.is_err() || optimized != expected || as_written != expected {
             println!("CRDB_SEED={seed}\n{settings};\n{};\n{};", schema.join(";\n"), query.0);
             assert_eq!(optimized, expected, "with the optimizer");
             assert_eq!(as_written, expected, "without the optimizer");
+            optimized.unwrap();
         }
     }
 }
