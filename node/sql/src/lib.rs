@@ -15,7 +15,7 @@
 //! 2. [`Session::execute_streaming`] receives the value of `$1`, begins a transaction and pins the
 //!    catalog.
 //! 3. `exec` builds the key, reads and locks the row, and has `expr` compute the new value.
-//! 4. The `RowWriter` encodes the row, and the transaction buffers that write.
+//! 4. `write_rows` encodes the row, and the transaction buffers that write.
 //! 5. The session commits. After a conflict it retries the statement, unless the client has already
 //!    received rows.
 //!

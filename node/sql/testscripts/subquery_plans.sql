@@ -51,3 +51,13 @@ SELECT count(*) FROM (SELECT random() AS r FROM t) AS x WHERE r <> r
 SELECT * FROM (SELECT id / b AS q FROM t WHERE b <> 0) AS x WHERE q > 1
 
 SELECT * FROM (SELECT 6 / i AS q FROM generate_series(0, 2) AS i WHERE i <> 0) AS x WHERE q > 3
+
+-- So do EXCEPT and INTERSECT.
+
+SELECT * FROM (SELECT generate_series(0, 2) AS i EXCEPT SELECT 0) AS x WHERE 6 / i > 3
+
+SELECT * FROM (SELECT generate_series(0, 2) AS i INTERSECT SELECT 1) AS x WHERE 6 / i > 3
+
+-- A count of keys is right each time that it is repeated.
+
+SELECT n, (SELECT count(*) FROM t WHERE id >= n) FROM (VALUES (1), (1), (2), (2)) AS v (n)

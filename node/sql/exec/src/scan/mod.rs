@@ -242,6 +242,8 @@ impl<'p> ScanOp<'p> {
         if let State::Spans(spans, None) = &mut self.state
             && let Some(span) = spans.pop_if(|span| !span.is_point())
         {
+            // The rows that are only counted would be missing from the cache.
+            self.recording = None;
             let mut batch = Batch::new();
             batch.count(&span, ctx.limits.scan_rows);
             let (count, rest) = ctx.txn.read(batch).await?.count(0)?;

@@ -9,7 +9,7 @@ use crate::logical::scalar::{
     equality, is_leakproof, may_fail, reads, rename, respects_equality, substitute,
 };
 use crate::logical::{ColumnId, ColumnIds, Join, Node, Op, Query, SetOp};
-use crate::physical::JoinKind;
+use crate::physical::{JoinKind, SetKind};
 
 /// The maximum length of an IN list that is copied to an equal column. It is tested item by item.
 const COPIED_LIST_ITEMS: usize = 100;
@@ -118,8 +118,10 @@ impl Pushdown {
     }
 
     fn push_into_branches(self, set: &mut SetOp, conditions: Vec<Expr>) -> Vec<Expr> {
-        let (passing, stuck): (Vec<_>, Vec<_>) =
-            conditions.into_iter().partition(|it| set.is_union_all() || respects_equality(it));
+        // Only a union returns a row for each row of its inputs.
+        let is_safe = |e: &Expr| set.kind == SetKind::Union || !may_fail(e);
+        let passes = |e: &Expr| set.is_union_all() || respects_equality(e) && is_safe(e);
+        let (passing, stuck): (Vec<_>, Vec<_>) = conditions.into_iter().partition(passes);
         for input in &mut set.inputs {
             let own = |id| Some(*input.columns.get(set.columns.iter().position(|it| *it == id)?)?);
             let mut conditions = passing.clone();
