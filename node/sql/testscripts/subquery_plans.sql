@@ -61,3 +61,8 @@ SELECT * FROM (SELECT generate_series(0, 2) AS i INTERSECT SELECT 1) AS x WHERE 
 -- A count of keys is right each time that it is repeated.
 
 SELECT n, (SELECT count(*) FROM t WHERE id >= n) FROM (VALUES (1), (1), (2), (2)) AS v (n)
+
+-- OR and AND protect a correlated subquery.
+
+SELECT n, n <> 0 AND EXISTS (SELECT 1 FROM t WHERE id = 2 / n) FROM generate_series(0, 3) AS n
+WHERE n = 0 OR EXISTS (SELECT 1 FROM t WHERE id = 2 / n)

@@ -15,6 +15,7 @@ use super::effects::{defer_guarded_subqueries, sets_variable};
 use super::raw::{Raw, Subquery, Unplanned, has_effects, lower, lower_all, needs_apply};
 use crate::logical::{ColumnId, Item, ItemKind, Node, Op, Slot, Subplan};
 use crate::physical::{SlotKind, SubqueryKind};
+use crate::rewrite::cannot_fail;
 
 /// The items of one Apply operator so far.
 #[derive(Default)]
@@ -34,6 +35,16 @@ fn add_guard(so_far: Option<Raw>, condition: &Raw, is_true: bool) -> Option<Raw>
     let is_usable =
         !condition.is_volatile() && !condition.any(&mut |it| matches!(it, Raw::Unplanned(..)));
     Raw::all_of(so_far.into_iter().chain(is_usable.then_some(test)))
+}
+
+/// Whether an expression has a correlated subquery that may fail for some rows.
+fn has_fallible_item(e: &Raw) -> bool {
+    e.any(&mut |part| match part {
+        Raw::Unplanned(Unplanned::Subquery(sub), _) => {
+            sub.correlated && !cannot_fail(&sub.plan.node)
+        }
+        _ => false,
+    })
 }
 
 /// Puts values in the place of the references to the nearest `Let`.
@@ -170,7 +181,7 @@ impl Analyzer<'_> {
         let has_items = needs_apply(e);
         match e {
             Raw::And(left, right) | Raw::Or(left, right)
-                if !items.follows_set && has_effects(right) =>
+                if !items.follows_set && (has_effects(right) || has_fallible_item(right)) =>
             {
                 self.extract_decider(left, needs_apply(right), when, items)?;
                 let decides = Raw::IsBool { expr: left.clone(), value: is_or, negated: false };

@@ -28,7 +28,7 @@ pub(super) fn is_joinable(node: &Node) -> bool {
 }
 
 /// Whether a subquery can be evaluated for rows that no outer row asks for.
-pub(super) fn cannot_fail(node: &Node) -> bool {
+pub(crate) fn cannot_fail(node: &Node) -> bool {
     !node.any(&mut |node| {
         let mut fails =
             !node.items().is_empty() || matches!(node, Node::Unary(Op::ProjectSet(_), _));

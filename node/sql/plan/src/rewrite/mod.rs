@@ -15,6 +15,7 @@ mod subqueries;
 mod with_queries;
 
 pub(crate) use conditions::{bind_parameters, implied_for};
+pub(crate) use correlation::cannot_fail;
 pub(crate) use pushdown::Pushdown;
 
 use crate::logical::{ColumnIds, Query};
