@@ -66,3 +66,10 @@ SELECT n, (SELECT count(*) FROM t WHERE id >= n) FROM (VALUES (1), (1), (2), (2)
 
 SELECT n, n <> 0 AND EXISTS (SELECT 1 FROM t WHERE id = 2 / n) FROM generate_series(0, 3) AS n
 WHERE n = 0 OR EXISTS (SELECT 1 FROM t WHERE id = 2 / n)
+
+-- A sort key that reads a subquery or a set-returning function stays above them.
+
+SELECT t.id, CASE WHEN t.b NOT IN (SELECT v.id FROM u v WHERE v.t = t.id) THEN t.id ELSE 0 END AS c
+FROM t JOIN u ON u.t = t.id ORDER BY c, 1 LIMIT 1
+
+SELECT t.id + generate_series(1, 2) AS c FROM t JOIN u ON u.t = t.id ORDER BY c LIMIT 1

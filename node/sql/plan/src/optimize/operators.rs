@@ -92,7 +92,7 @@ impl Optimizer<'_> {
             }
             Op::Compute(columns) => self.compute(columns, input, below, goal.needed)?,
             Op::ProjectSet(calls) => {
-                let mut planned = self.plan(input, below)?;
+                let mut planned = self.plan(input, below.without(&op.defined()))?;
                 let bind = |(_, kind, args): &(_, _, Vec<Expr>)| {
                     Ok((*kind, self.bind_all(args, &planned.layout)?))
                 };
@@ -225,7 +225,8 @@ impl Optimizer<'_> {
     }
 
     fn apply(&mut self, items: &[Item], input: &Node, goal: Goal<'_>) -> Result<Planned> {
-        let mut planned = self.plan(input, goal)?;
+        let defined: Vec<ColumnId> = items.iter().map(|it| it.column).collect();
+        let mut planned = self.plan(input, goal.without(&defined))?;
         // Under a LIMIT, sorting first leaves the subqueries fewer rows.
         let is_available =
             |key: &SortKey| !reads(&key.expr, |id| position(&planned.layout, id).is_none());

@@ -5,6 +5,7 @@ use crdb_value::{Result, SqlError};
 
 use super::cost::{BUFFER, Cost, ROW};
 use super::order::RowOrder;
+use crate::logical::scalar::reads;
 use crate::logical::{ColumnId, ColumnSet};
 use crate::physical::Plan;
 
@@ -25,6 +26,14 @@ impl<'a> Goal<'a> {
     /// Returns the goal of reading all rows in any order.
     pub(super) fn all(needed: &'a ColumnSet) -> Self {
         Self { needed, order: &[], fraction: 1.0 }
+    }
+
+    /// Returns the goal for the input of an operator that adds the `defined` columns.
+    pub(super) fn without(self, defined: &[ColumnId]) -> Self {
+        let is_available = |key: &&SortKey| !reads(&key.expr, |id| defined.contains(&id));
+        let count = self.order.iter().take_while(is_available).count();
+        let order = self.order.get(..count).unwrap_or_default();
+        Self { order, fraction: self.fraction_for(count), ..self }
     }
 
     /// Returns the share of the rows that is read, if they are sorted by that many of the keys.
