@@ -45,7 +45,10 @@ impl ExecCtx<'_> {
             SlotKind::Exists => SubqueryKind::Exists,
             SlotKind::Array(elem) => SubqueryKind::Array(elem),
             SlotKind::Rows => {
-                return Ok(SlotValue::Rows(Arc::new(collect_set(self, build(plan)).await?)));
+                let parent = self.enter_operator();
+                let set = collect_set(self, build(plan)).await;
+                parent.into_iter().for_each(|it| self.leave_operator(plan.address(), it, 0));
+                return Ok(SlotValue::Rows(Arc::new(set?)));
             }
         };
         let value = subquery(self, kind, build(plan), &[]).await?;

@@ -60,7 +60,7 @@ pub(crate) struct Scope {
     pub(super) columns: Vec<ScopeColumn>,
     /// The aggregates over this scope that appear in subqueries, which read them as extra columns.
     pub(super) aggregates: Vec<(ColumnId, Raw)>,
-    /// With a GROUP BY, the subqueries so far by their text, so that repeated ones are equal.
+    /// With GROUP BY or DISTINCT, the subqueries so far by their text, so that repeats are equal.
     pub(super) subqueries: Option<HashMap<String, Subquery>>,
     /// The windows of the query's WINDOW clause, each merged with its base.
     pub(super) windows: HashMap<String, ast::WindowSpec>,

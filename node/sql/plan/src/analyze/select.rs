@@ -36,7 +36,8 @@ impl Analyzer<'_> {
             let condition = self.condition(&mut scope, filter, Clause::Plain("WHERE"), "WHERE")?;
             plan = self.filter(plan, condition)?;
         }
-        scope.subqueries = (!select.group_by.is_empty()).then(Default::default);
+        let is_distinct = matches!(select.distinct, ast::Distinct::Distinct | ast::Distinct::On(_));
+        scope.subqueries = (is_distinct || !select.group_by.is_empty()).then(Default::default);
         let items = self.select_items(&mut scope, &select.items)?;
         let groups = self.group_by(&mut scope, &select.group_by, &items)?;
         let groups = GroupBy::new(groups, select.grouping.as_ref(), self.info.limits)?;

@@ -31,7 +31,7 @@ fn is_worth_sharing(node: &Node) -> bool {
             )
         }
         Node::SetOp(set) => !set.is_union_all(),
-        node => matches!(node, Node::Recursive(_)),
+        _ => false,
     })
 }
 
@@ -163,13 +163,27 @@ impl Analyzer<'_> {
             .iter()
             .flat_map(HashMap::values)
             .any(|it| matches!(it, Cte::SelfReference { .. }));
+        let is_iterated = |it: &Node| {
+            matches!(it, Node::Source { source: Source::WorkTable(_) | Source::Shared { .. }, .. })
+        };
+        let depth = self.outer_queries.len();
+        // A later subquery that reads it must then run again too, and so cannot be a slot.
+        let reads_at = reads.then_some(depth).or_else(|| {
+            (recurs && relation.plan.node.any(&mut |it| is_iterated(it))).then_some(depth + 1)
+        });
         let mut scoped = None;
-        if once || cte.materialized.unwrap_or_else(|| is_worth_sharing(&relation.plan.node)) {
+        let node = &relation.plan.node;
+        // A shared query runs to its end, which a recursion under a LIMIT need not have.
+        let may_be_endless = node.any(&mut |it| matches!(it, Node::Recursive(_)));
+        let is_wanted = cte.materialized.unwrap_or_else(|| is_worth_sharing(node));
+        // The rules for reading a work table do not apply to a copy of it.
+        let is_copy = recurs && reads_at.is_some();
+        if once || (is_wanted || is_copy) && !may_be_endless {
             let (number, reference) =
                 self.share(relation.plan, once, !once && cte.materialized.is_none());
             (relation.plan, scoped) = (reference, (reads || recurs).then_some(number));
         }
-        Ok(Cte::Query { relation, reads_at: reads.then_some(self.outer_queries.len()), scoped })
+        Ok(Cte::Query { relation, reads_at, scoped })
     }
 
     /// Analyzes a CTE of WITH RECURSIVE, which need not reference itself.
