@@ -13,7 +13,7 @@ use super::join::JoinOp;
 use super::merge::MergeOp;
 use super::op::Op;
 use super::recursive::RecursiveOp;
-use super::scan::ScanOp;
+use super::scan::{LockOp, ScanOp};
 use super::setop::{hash_distinct, set_operation};
 use super::shared::{ScopeOp, SharedOp};
 use super::sort::{SortOp, SortedMergeOp};
@@ -67,6 +67,7 @@ fn build_node(plan: &Plan) -> Op<'_> {
         Plan::Limit { input, limit, offset } => {
             Op::new(LimitOp::new(build(input), limit.as_ref(), offset.as_ref()))
         }
+        Plan::Lock { input, targets } => Op::new(LockOp::new(build(input), targets)),
         Plan::Distinct { input, on, is_streaming } => match is_streaming {
             true => Op::new(DistinctOp::new(build(input), on.as_deref())),
             false => hash_distinct(build(input), on.as_deref()),

@@ -110,7 +110,11 @@ fn script(name: &str) {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testscripts/transactions");
     let input = std::fs::read_to_string(dir.join(format!("{name}.sql"))).expect("the script");
     let cluster = Cluster::new(3);
-    let cluster = if name.starts_with("ddl") { cluster.upgraded() } else { cluster };
+    let cluster = if name.starts_with("ddl") || name == "deferred_locks" {
+        cluster.upgraded()
+    } else {
+        cluster
+    };
     let mut sessions = Sessions { states: BTreeMap::new() };
     let mut out = String::new();
     for line in input.lines() {
@@ -157,4 +161,4 @@ macro_rules! scripts {
     };
 }
 
-scripts! { catalog states conflicts locking savepoints read_committed modes as_of implicit activity advisory queue savepoint_locks ddl ddl_alter ddl_locks ddl_schemas }
+scripts! { catalog states conflicts locking savepoints read_committed modes as_of implicit activity advisory queue deferred_locks savepoint_locks ddl ddl_alter ddl_locks ddl_schemas }

@@ -83,7 +83,7 @@ impl ScanOp<'_> {
         }
         // SKIP LOCKED does not validate its read of the entries, so a locked row may no longer
         // match.
-        if self.scan.lock.is_some_and(|lock| lock.wait == LockWait::Skip) {
+        if self.wait_policy.is_some_and(|lock| lock.wait == LockWait::Skip) {
             for condition in &self.scan.conditions {
                 retain_matching(ctx, &mut rows, condition).await?;
             }

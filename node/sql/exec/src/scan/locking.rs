@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use crdb_keys::Span;
-use crdb_proto::kv::{ScanRequest, request};
+use crdb_proto::kv::{KeyValue, ScanRequest, request};
 use crdb_sql_plan::physical::LockWait;
 use crdb_sql_runtime::kv::Batch;
 use crdb_value::{Result, Row};
@@ -58,6 +58,28 @@ impl ScanOp<'_> {
         let mut reply = ctx.txn.read_locking(batch, no_wait, &self.scan.table).await?;
         let pairs = reply.page(0)?.into_rows(spans);
         self.keys_read += pairs.len() as u64;
+        self.lock_passing(ctx, pairs, left).await
+    }
+
+    /// Like [`Self::read_then_lock`], for the next point keys of `spans`.
+    pub(super) async fn look_up_then_lock(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        spans: &mut Vec<Span>,
+        left: Option<u64>,
+    ) -> Result<Vec<Row>> {
+        let keys = self.next_keys(ctx, spans);
+        let Some(pairs) = self.get_pairs(ctx, &keys, None).await? else { return Ok(Vec::new()) };
+        spans.truncate(spans.len() - keys.len());
+        self.lock_passing(ctx, pairs, left).await
+    }
+
+    async fn lock_passing(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        pairs: Vec<KeyValue>,
+        left: Option<u64>,
+    ) -> Result<Vec<Row>> {
         let wanted = left.and_then(|left| usize::try_from(left).ok()).unwrap_or(usize::MAX);
         let mut passing = Vec::new();
         for pair in pairs {

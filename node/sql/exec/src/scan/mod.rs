@@ -3,12 +3,14 @@
 //!
 //! A locking scan locks while it reads if it returns every row that it reads: point lookups, and
 //! spans without a filter. Otherwise it reads first and then locks by key the rows that pass the
-//! filter, so that other rows stay unlocked.
+//! filter, so that other rows stay unlocked. If a join or a sort drops rows, `deferred_lock` locks
+//! those that are left.
 //!
 //! A scan without locks or LIMIT filters each row as it decodes it, and feeds an aggregate in small
 //! batches, because a whole page of decoded rows does not fit in the CPU caches. It also prefetches
 //! the next page or set of keys, so that a remote node can work on it in the meantime.
 
+mod deferred_lock;
 mod index_join;
 mod locking;
 mod merged;
@@ -25,10 +27,11 @@ use crdb_keys::Span;
 use crdb_proto::kv::KeyValue;
 use crdb_sql_catalog::encoding::{RowDecoder, encode_row_key};
 use crdb_sql_expr::row_memory;
-use crdb_sql_plan::physical::{Access, Point, RowLock, Scan, ScanOrder, ScanSpans};
+use crdb_sql_plan::physical::{Access, LockWait, Point, RowLock, Scan, ScanOrder, ScanSpans};
 use crdb_sql_runtime::kv::Batch;
 use crdb_value::{Result, Row, SqlState};
 
+pub(super) use self::deferred_lock::LockOp;
 use self::index_join::IndexJoin;
 use self::merged::MergedReader;
 use self::pushed::{Consumer, PushedScan};
@@ -103,7 +106,7 @@ impl<'p> ScanOp<'p> {
             index_join,
             remote: Vec::new(),
             span_batch: if scan.is_lookup() { usize::MAX } else { 2 },
-            wait_policy: scan.lock,
+            wait_policy: scan.wait_policy(),
             narrowed: None,
             state: State::Start,
             lookups: LookupSizer::default(),
@@ -383,7 +386,12 @@ impl<'p> ScanOp<'p> {
         spans: &mut Vec<Span>,
         left: Option<u64>,
     ) -> Result<Vec<Row>> {
-        let prefetch = left.is_none() && ctx.rows_wanted == usize::MAX;
+        if self.locks_after_filter() && matches!(self.scan.access, Access::Union(_)) {
+            return Box::pin(self.look_up_then_lock(ctx, spans, left)).await;
+        }
+        let prefetch = left.is_none()
+            && ctx.rows_wanted == usize::MAX
+            && self.wait_policy.is_none_or(|it| it.wait == LockWait::Block);
         let mut keys = self.next_keys(ctx, spans);
         if let Some(left) = left.filter(|_| self.scan.lock.is_some()) {
             keys.truncate(usize::try_from(left).unwrap_or(usize::MAX));
@@ -487,7 +495,7 @@ fn build_gets(keys: &[Bytes], lock: Option<RowLock>) -> Batch {
 async fn union_keys(ctx: &mut ExecCtx<'_>, scan: &Scan, branches: &[Scan]) -> Result<Vec<Span>> {
     let (mut keys, before) = (BTreeSet::new(), ctx.memory);
     for branch in branches {
-        let mut op = ScanOp { wait_policy: scan.lock, ..ScanOp::new(branch) };
+        let mut op = ScanOp { wait_policy: scan.wait_policy(), ..ScanOp::new(branch) };
         while let Some(rows) = Box::pin(op.next(ctx)).await? {
             for row in rows {
                 ctx.yield_budget.spend().await?;

@@ -47,6 +47,7 @@ fn can_stream(plan: &InsertPlan) -> bool {
             | Plan::Distinct { input, .. }
             | Plan::Sort { input, .. }
             | Plan::Scope { input, .. }
+            | Plan::Lock { input, .. }
             | Plan::Window { input, .. }
             | Plan::Limit { input, .. } => avoids_table(input, table),
             Plan::Join(join) => {

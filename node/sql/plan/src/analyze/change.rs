@@ -19,7 +19,7 @@ use super::rules::Changes;
 use super::scope::{Clause, Scope, rename_scope, table_scope};
 use super::write::{Output, bind_returning, column_ids};
 use crate::logical::scalar::columns_of;
-use crate::logical::{ColumnId, Join, Node, Op, Subplan, TableScan};
+use crate::logical::{ColumnId, Join, Locking, Node, Op, Subplan, TableScan};
 use crate::optimize::bind_to;
 use crate::physical::{DeletePlan, JoinKind, RowLock, StatementPlan, UpdatePlan};
 
@@ -93,6 +93,8 @@ impl Analyzer<'_> {
     fn plan_rows(&mut self, rows: TargetRows, uses: &[PolicyUse]) -> Result<Subplan> {
         let TargetRows { scan, others, filter, keys, limit, .. } = rows;
         let columns = scan.columns().collect();
+        let has_limit = matches!(limit, Op::Limit { limit: Some(_), .. });
+        let lock = Op::Lock(Locking { scans: vec![Expr::Column(scan.first)], has_limit });
         let mut plan = self.secure_scan(scan, uses)?;
         if let Some(others) = others {
             plan = Join::new(JoinKind::Inner, plan, others, Vec::new()).into();
@@ -100,7 +102,7 @@ impl Analyzer<'_> {
         if let Some(condition) = filter {
             plan = self.filter(plan, condition)?;
         }
-        Ok(Subplan { node: plan.then(Op::Sort(keys)).then(limit), columns })
+        Ok(Subplan { node: plan.then(Op::Sort(keys)).then(lock).then(limit), columns })
     }
 
     pub(super) fn update(&mut self, update: &ast::Update) -> Result<Output> {

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use crdb_sql_catalog::TableDesc;
+use crdb_sql_expr::Expr;
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::LockStrength;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::Analyzer;
-use crate::logical::{Node, Op, Source};
+use crate::logical::{Locking, Node, Op, Source};
 use crate::physical::{LockWait, RowLock};
 
 fn not_allowed_error(clause: &ast::Locking, what: &str) -> SqlError {
@@ -24,7 +25,7 @@ impl Analyzer<'_> {
         query: &ast::Query,
         plan: &mut Node,
     ) -> Result<Vec<Arc<TableDesc>>> {
-        let mut tables = Vec::new();
+        let mut marked = Marked::default();
         for clause in &query.locking {
             check(query, clause)?;
             let lock = RowLock {
@@ -36,12 +37,12 @@ impl Analyzer<'_> {
                 },
             };
             if clause.of.is_empty()
-                && let Some(what) = self.mark(plan, None, lock, &mut tables).merged
+                && let Some(what) = self.mark(plan, None, lock, &mut marked).merged
             {
                 return Err(not_allowed_error(clause, what));
             }
             for name in &clause.of {
-                let found = self.mark(plan, Some(&name.last().value), lock, &mut tables);
+                let found = self.mark(plan, Some(&name.last().value), lock, &mut marked);
                 match found.merged {
                     _ if found.scan => {}
                     Some(what) => return Err(not_allowed_error(clause, what)),
@@ -56,7 +57,9 @@ impl Analyzer<'_> {
                 }
             }
         }
-        Ok(tables)
+        let locking = Locking { scans: marked.scans, has_limit: query.limit.is_some() };
+        plan.update(|plan| plan.then(Op::Lock(locking)));
+        Ok(marked.unchecked)
     }
 
     fn mark(
@@ -64,11 +67,13 @@ impl Analyzer<'_> {
         node: &mut Node,
         name: Option<&str>,
         lock: RowLock,
-        tables: &mut Vec<Arc<TableDesc>>,
+        marked: &mut Marked,
     ) -> LockTargets {
         crdb_value::stack::maybe_grow(|| match node {
             Node::Scan(scan) if name.is_none_or(|name| scan.alias == name) => {
-                tables.extend((!scan.is_lockable).then(|| Arc::clone(&scan.source.table)));
+                let unchecked = (!scan.is_lockable).then(|| Arc::clone(&scan.source.table));
+                marked.unchecked.extend(unchecked);
+                marked.scans.extend(scan.source.lock.is_none().then_some(Expr::Column(scan.first)));
                 scan.source.lock = Some(lock.and(scan.source.lock));
                 LockTargets { scan: true, merged: None }
             }
@@ -77,12 +82,20 @@ impl Analyzer<'_> {
             }
             Node::Unary(Op::Window(..), _) => LockTargets::merged("window functions"),
             Node::Unary(Op::Distinct(_), _) => LockTargets::merged("DISTINCT clause"),
-            Node::Unary(_, input) => self.mark(input, name, lock, tables),
-            Node::Join(join) => self.mark(&mut join.left, name, lock, tables).and(self.mark(
+            // The rows that a subquery's LIMIT counts are the locked ones.
+            Node::Unary(Op::Limit { limit, .. }, input) => {
+                let outer = marked.scans.len();
+                let found = self.mark(input, name, lock, marked);
+                let (scans, has_limit) = (marked.scans.split_off(outer), limit.is_some());
+                input.update(|input| input.then(Op::Lock(Locking { scans, has_limit })));
+                found
+            }
+            Node::Unary(_, input) => self.mark(input, name, lock, marked),
+            Node::Join(join) => self.mark(&mut join.left, name, lock, marked).and(self.mark(
                 &mut join.right,
                 name,
                 lock,
-                tables,
+                marked,
             )),
             Node::SetOp(_) => LockTargets::merged("UNION/INTERSECT/EXCEPT"),
             // This reference gets its own copy of the WITH query, which locks.
@@ -94,7 +107,7 @@ impl Analyzer<'_> {
                     return LockTargets::default();
                 };
                 let mut copy = shared.inlined(arguments, columns, &mut self.ids);
-                let found = self.mark(&mut copy, name, lock, tables);
+                let found = self.mark(&mut copy, name, lock, marked);
                 if found.scan {
                     *node = copy;
                 }
@@ -126,6 +139,15 @@ fn check(query: &ast::Query, clause: &ast::Locking) -> Result<()> {
         ast::QueryBody::Values(_) => Err(not_allowed_error(clause, "VALUES")),
         ast::QueryBody::Query(_) => Ok(()),
     }
+}
+
+/// The scans that the locking clauses of a query have marked.
+#[derive(Default)]
+struct Marked {
+    /// See [`Locking::scans`].
+    scans: Vec<Expr>,
+    /// The tables of those that were not analyzed as locked.
+    unchecked: Vec<Arc<TableDesc>>,
 }
 
 /// The result of searching a plan for scans to lock.

@@ -122,6 +122,7 @@ impl Printer {
                     format!("{word} {}", self.expr(e))
                 })
             }
+            Op::Lock(it) => format!("lock the rows of {}", self.exprs(&it.scans)),
             Op::Barrier => "security barrier".to_owned(),
             Op::Scope(numbers) => {
                 format!("scope of WITH query {}", list(numbers, usize::to_string))

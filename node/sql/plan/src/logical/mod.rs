@@ -14,6 +14,6 @@ pub(crate) mod scalar;
 mod walk;
 
 pub(crate) use node::{
-    Aggregate, ColumnId, ColumnIds, ColumnSet, Definition, Expand, Item, ItemKind, Join, Node, Op,
-    Query, Recursive, SetOp, SharedQuery, Slot, Source, Subplan, TableScan,
+    Aggregate, ColumnId, ColumnIds, ColumnSet, Definition, Expand, Item, ItemKind, Join, Locking,
+    Node, Op, Query, Recursive, SetOp, SharedQuery, Slot, Source, Subplan, TableScan,
 };

@@ -80,10 +80,20 @@ pub(crate) enum Op {
         limit: Option<Box<Expr>>,
         offset: Option<Box<Expr>>,
     },
+    Lock(Locking),
     /// Hides the rows that its input rejects from the conditions above.
     Barrier,
     /// Starts a new run of the shared queries with these numbers, which read outer rows.
     Scope(Vec<usize>),
+}
+
+/// The place up to which some locking scans may defer their locks: after the joins, filters and
+/// sort of their query, and before its LIMIT.
+#[derive(Clone, Debug)]
+pub(crate) struct Locking {
+    /// The first column of each of the scans.
+    pub(crate) scans: Vec<Expr>,
+    pub(crate) has_limit: bool,
 }
 
 /// The rows of a table that satisfy some conditions.
@@ -249,10 +259,20 @@ impl Node {
             Op::Apply(items) => items.is_empty(),
             Op::Sort(keys) => keys.is_empty(),
             Op::Scope(numbers) => numbers.is_empty(),
+            Op::Lock(locking) => locking.scans.is_empty() || self.is_filtered_scan(),
             Op::Limit { limit, offset } => limit.is_none() && offset.is_none(),
             _ => false,
         };
         if is_empty { self } else { Self::Unary(op, Box::new(self)) }
+    }
+
+    /// Whether the tree is one scan with its conditions and its select list.
+    fn is_filtered_scan(&self) -> bool {
+        let mut node = self;
+        while let Self::Unary(Op::Filter(_) | Op::Compute(_), input) = node {
+            node = input;
+        }
+        matches!(node, Self::Scan(_))
     }
 
     /// Keeps at most this number of rows.

@@ -124,6 +124,7 @@ macro_rules! traversals {
                     }
                     Self::Sort(keys) => keys.into_iter().for_each(|key| f(&$($mut)? key.expr)),
                     Self::Limit { limit, offset } => limit.into_iter().chain(offset).for_each(|e| f(e)),
+                    Self::Lock(it) => (&$($mut)? it.scans).into_iter().for_each(f),
                     Self::Ordinality(_) | Self::Barrier | Self::Scope(_) => {}
                 }
             }

@@ -225,7 +225,7 @@ impl Selection<'_> {
             && !matches!(scan.access, Access::Union(_));
         let may_merge = has_ranges
             && is_final
-            && scan.lock.is_none()
+            && scan.wait_policy().is_none()
             && (2..=self.optimizer.settings.limits.merged_spans).contains(&lanes);
         let mut best = (scan.order, scan_order(scan, self.conditions));
         let mut sorted = best.1.sorted_prefix(self.order);
@@ -396,8 +396,11 @@ impl Optimizer<'_> {
         let policy = logical.policy.as_ref().and_then(|it| conditions.get(..it.len()));
         scan.policy = policy.map(Arc::from);
         // SKIP LOCKED checks these again on the locked row, also those that an index has consumed.
-        let checked =
-            if scan.lock.is_some() { conditions.as_slice() } else { policy.unwrap_or_default() };
+        let checked = if scan.wait_policy().is_some() {
+            conditions.as_slice()
+        } else {
+            policy.unwrap_or_default()
+        };
         checked.iter().for_each(|it| scan.need_columns_of(it));
         if !self.settings.is_enabled {
             scan.hint = Some(IndexHint::Primary);

@@ -20,6 +20,7 @@ mod cardinality;
 mod cost;
 mod graph;
 mod join;
+mod locks;
 mod operators;
 mod optimizer;
 mod order;

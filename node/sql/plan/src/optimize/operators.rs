@@ -121,6 +121,7 @@ impl Optimizer<'_> {
             Op::Limit { limit, offset } => {
                 self.limit(input, [limit, offset].map(Option::as_deref), below)?
             }
+            Op::Lock(locking) => self.lock(locking, input, goal)?,
             Op::Barrier => self.plan(input, below)?,
             Op::Scope(numbers) => self
                 .plan(input, below)?

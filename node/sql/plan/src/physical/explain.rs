@@ -262,6 +262,10 @@ impl<'a> Explainer<'a> {
                 .with("keys", format!("{}, {presorted} presorted", keys.len())),
             Plan::Merge { inputs, .. } => over("union all (ordered)", &inputs.each_ref()),
             Plan::Limit { input, .. } => over("limit", &[input]),
+            Plan::Lock { input, targets } => {
+                let tables = Vec::from_iter(targets.iter().map(|it| it.scan.table.name.as_str()));
+                over("lock rows", &[input]).with("tables", tables.join(", "))
+            }
             Plan::Distinct { input, is_streaming: true, .. } => {
                 over("distinct (streaming)", &[input])
             }

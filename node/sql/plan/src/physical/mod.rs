@@ -40,7 +40,7 @@ pub use query::{
     MergeKey, Plan, QueryPlan, Recursive, SequenceDraw, SetKind, ShowPlan, SizedPart, SlotKind,
     SlotPlan, SubqueryKind,
 };
-pub use row_lock::{LockWait, RowLock};
+pub use row_lock::{LockTarget, LockWait, RowLock};
 pub(crate) use scan::IndexHint;
 pub use scan::{Access, Scan, ScanOrder, ScanSpans};
 pub use statement::{Explain, ExplainFormat, StagedPart, StagedPlan, StatementPlan};

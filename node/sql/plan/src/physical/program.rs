@@ -37,7 +37,7 @@ impl Scan {
             || self.is_repeated
             || self.order.is_merged
             || self.needs_one_row_per_span
-            || self.lock.is_some_and(|lock| lock.wait != LockWait::Block)
+            || self.wait_policy().is_some_and(|lock| lock.wait != LockWait::Block)
             || matches!(self.access, Access::Union(_))
             || self.constraint.is_point_lookup(self.key_space())
             || self.is_index_join()

@@ -7,7 +7,7 @@ use crdb_sql_catalog::acl::{Mask, SELECT, UPDATE, USAGE};
 use crdb_sql_expr::{AggCall, CmpOp, Expr, SortKey, SrfKind};
 use crdb_value::{Datum, SqlType};
 
-use super::row_lock::LockWait;
+use super::row_lock::{LockTarget, LockWait};
 use super::scan::Scan;
 use super::window::Window;
 
@@ -304,6 +304,11 @@ pub enum Plan {
         input: Box<Plan>,
         limit: Option<Expr>,
         offset: Option<Expr>,
+    },
+    /// Locks the table rows from which each input row was made, as it is asked for.
+    Lock {
+        input: Box<Plan>,
+        targets: Vec<LockTarget>,
     },
     /// Keeps the first row of each set of duplicates, compared on `on` or on all columns.
     Distinct {

@@ -1,4 +1,16 @@
-//! The locks that a scan takes on its rows.
+//! The locks that a query takes on its rows.
+
+use super::scan::Scan;
+
+/// A table whose rows are locked after the joins, filters and sort of its query.
+#[derive(Clone, Debug)]
+pub struct LockTarget {
+    /// The read of the primary index that takes the lock.
+    pub scan: Scan,
+    /// For each column of the table that `scan` needs, its position in the input. The key columns
+    /// are among them.
+    pub positions: Vec<Option<usize>>,
+}
 
 /// The lock that a scan takes on each row that it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use crdb_value::Result;
 
 use super::constraint::{Constraint, Lane, Point};
 use super::key_space::{IndexPlan, KeySpace};
-use super::row_lock::RowLock;
+use super::row_lock::{LockWait, RowLock};
 
 /// The index that a query names for a table.
 #[derive(Clone, Debug)]
@@ -54,6 +54,8 @@ pub struct Scan {
     /// The maximum number of keys that the constraint's lists may expand to.
     pub(crate) points: usize,
     pub lock: Option<RowLock>,
+    /// The lock that a `Plan::Lock` takes on its rows instead.
+    pub(crate) deferred_lock: Option<RowLock>,
     /// For each column, whether it is decoded. The others may be returned as NULL.
     pub needed: Vec<bool>,
     /// All conditions on the rows. `constraint` and `filter` are derived from them.
@@ -92,6 +94,7 @@ impl Scan {
             table: Arc::clone(table),
             points,
             lock: None,
+            deferred_lock: None,
             needed: vec![false; table.columns.len()],
             conditions: Vec::new(),
             policy: None,
@@ -109,6 +112,11 @@ impl Scan {
             is_remote: false,
             estimated_rows: None,
         }
+    }
+
+    /// Returns the lock whose wait policy applies to the scan's reads.
+    pub fn wait_policy(&self) -> Option<RowLock> {
+        self.lock.or(self.deferred_lock.filter(|it| it.wait != LockWait::Block))
     }
 
     /// Returns the secondary index that the scan reads, if any.

@@ -56,7 +56,7 @@ fn reduce_below(node: &mut Node, above: &[&Expr]) {
             let below: Vec<Expr> = above.iter().filter_map(|it| substitute(it, columns)).collect();
             reduce_below(input, &Vec::from_iter(&below));
         }
-        Node::Unary(Op::Sort(_), input) => reduce_below(input, above),
+        Node::Unary(Op::Sort(_) | Op::Lock(_), input) => reduce_below(input, above),
         Node::Join(join) if join.subquery_filter.is_none() => {
             reduce_join(join, above);
             let Join { kind, left, right, conditions, .. } = &mut **join;

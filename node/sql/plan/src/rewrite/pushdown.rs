@@ -212,7 +212,7 @@ fn through(op: &Op, condition: &Expr) -> Option<Expr> {
         }
         Op::Distinct(on) => is_on(&mut on.iter()),
         Op::Window(_, it) => is_on(&mut it.keys.iter().take(it.partitioning).map(|key| &key.expr)),
-        Op::Filter(_) | Op::Sort(_) | Op::Barrier | Op::Scope(_) => true,
+        Op::Filter(_) | Op::Sort(_) | Op::Lock(_) | Op::Barrier | Op::Scope(_) => true,
         Op::Expand(_) | Op::Ordinality(_) | Op::Limit { .. } => false,
     };
     passes.then(|| condition.clone())

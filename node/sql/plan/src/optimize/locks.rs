@@ -1,0 +1,145 @@
+//! The choice between locking rows in their scan, and after the joins and the sort.
+//!
+//! A scan that locks saves a round trip, and waits for a contended row before it has read it, so
+//! the transaction need not be retried. But it also locks the rows that are dropped further up.
+
+use std::collections::BTreeSet;
+
+use crdb_sql_expr::Expr;
+use crdb_value::Result;
+use crdb_value::stack::maybe_grow;
+
+use super::cost::{Cost, LOCAL_ROUND_TRIP, SEEK};
+use super::optimizer::Optimizer;
+use super::planned::{Goal, Planned, position};
+use crate::logical::scalar::add_columns;
+use crate::logical::{ColumnSet, Locking, Node, TableScan};
+use crate::physical::{Join, JoinKind, JoinStrategy, KeyLookup, LockTarget, LockWait, Plan, Scan};
+
+/// The rows of an operator that do not reach the result.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Dropped {
+    None,
+    /// Those that fail a condition, or that were read ahead of a LIMIT.
+    Some,
+    /// All but the first few of a sort.
+    Most,
+}
+
+/// The search for the scans that would lock rows outside the result.
+struct ExcessLocks {
+    has_limit: bool,
+    /// The ids of their tables.
+    tables: BTreeSet<u64>,
+}
+
+impl ExcessLocks {
+    /// `is_keyed` tells whether the plan reads only the matches of a join's keys.
+    fn visit(&mut self, plan: &Plan, dropped: Dropped, is_keyed: bool) {
+        let read_ahead = dropped.max(if self.has_limit { Dropped::Some } else { Dropped::None });
+        let (input, dropped) = match plan {
+            Plan::Scan(scan) => {
+                return self
+                    .tables
+                    .extend(is_excess(scan, dropped, is_keyed).then_some(scan.table.id));
+            }
+            Plan::Join(join) => return maybe_grow(|| self.visit_join(join, read_ahead)),
+            Plan::Project { input, .. } | Plan::Lock { input, .. } => (input, dropped),
+            Plan::Sort { input, .. } if self.has_limit => (input, Dropped::Most),
+            Plan::Sort { input, .. }
+            | Plan::Apply { input, .. }
+            | Plan::Ordinality(input)
+            | Plan::Scope { input, .. } => (input, read_ahead),
+            Plan::Filter { input, .. } | Plan::ProjectSet { input, .. } => {
+                (input, dropped.max(Dropped::Some))
+            }
+            _ => return,
+        };
+        maybe_grow(|| self.visit(input, dropped, is_keyed));
+    }
+
+    fn visit_join(&mut self, join: &Join, dropped: Dropped) {
+        // A hash join narrows a full scan that locks to the keys of its other side.
+        let is_narrowed = |plan: &Plan, side: fn(&(Expr, Expr)) -> &Expr| {
+            matches!(plan, Plan::Scan(scan)
+                if scan.is_full() && KeyLookup::new(scan, join.keys.iter().map(side)).is_some())
+        };
+        let keeps_left = join.kind.keeps_left() && join.kind != JoinKind::Anti;
+        let of_left = if keeps_left { dropped } else { dropped.max(Dropped::Some) };
+        let is_keyed = !join.kind.keeps_left() && is_narrowed(&join.left, |(left, _)| left);
+        self.visit(&join.left, of_left, is_keyed);
+        let is_keyed =
+            matches!(join.strategy, JoinStrategy::Lookup { .. } | JoinStrategy::Apply(_))
+                || !join.kind.keeps_right() && is_narrowed(&join.right, |(_, right)| right);
+        self.visit(&join.right, dropped.max(Dropped::Some), is_keyed);
+    }
+}
+
+/// Whether a scan must leave its lock to a later operator.
+fn is_excess(scan: &Scan, dropped: Dropped, is_keyed: bool) -> bool {
+    let (Some(lock), space) = (scan.lock, scan.key_space()) else { return false };
+    match dropped {
+        Dropped::None => false,
+        // With NOWAIT and SKIP LOCKED, a needless lock changes the results of others.
+        _ if lock.wait != LockWait::Block => true,
+        Dropped::Some => !is_keyed && !scan.constraint.is_point_lookup(space),
+        Dropped::Most => !scan.constraint.is_single_key(space),
+    }
+}
+
+impl Optimizer<'_> {
+    pub(super) fn lock(
+        &mut self,
+        locking: &Locking,
+        input: &Node,
+        goal: Goal<'_>,
+    ) -> Result<Planned> {
+        // Without the effort for two plans, all locks are deferred.
+        let mut excess = None;
+        if self.may_explore() {
+            let planned = self.plan(input, goal)?;
+            let mut found = ExcessLocks { has_limit: locking.has_limit, tables: BTreeSet::new() };
+            found.visit(&planned.plan, Dropped::None, false);
+            if found.tables.is_empty() {
+                return Ok(planned);
+            }
+            excess = Some(found.tables);
+        }
+        let (mut input, mut scans) = (input.clone(), Vec::new());
+        input.rewrite_up(&mut |node| {
+            if let Node::Scan(scan) = node
+                && locking.scans.contains(&Expr::Column(scan.first))
+                && excess.as_ref().is_none_or(|it| it.contains(&scan.source.table.id))
+            {
+                scans.push(TableScan::clone(scan));
+                scan.source.deferred_lock = scan.source.lock.take();
+            }
+        });
+        self.lock_late(&scans, &input, goal)
+    }
+
+    /// Plans `input`, whose `scans` do not lock, and an operator on top that does.
+    fn lock_late(&mut self, scans: &[TableScan], input: &Node, goal: Goal<'_>) -> Result<Planned> {
+        // The operator compares every column that the query has used with the locked row.
+        let mut used = ColumnSet::new();
+        input.each_node(&mut |node| node.each_expr(&mut |e| add_columns(e, &mut used)));
+        let mut needed = goal.needed.clone();
+        for scan in scans {
+            let is_key = |id: usize| scan.source.table.is_key_column(id - scan.first);
+            needed.extend(scan.columns().filter(|id| used.contains(id) || is_key(*id)));
+        }
+        let mut planned = self.plan(input, Goal { needed: &needed, ..goal })?;
+        let target = |logical: &TableScan| {
+            let place = |id| position(&planned.layout, id).filter(|_| needed.contains(&id));
+            let positions: Vec<Option<usize>> = logical.columns().map(place).collect();
+            let needed = positions.iter().map(Option::is_some).collect();
+            LockTarget { scan: Scan { needed, ..logical.source.clone() }, positions }
+        };
+        let targets: Vec<LockTarget> = scans.iter().map(target).collect();
+        if targets.is_empty() {
+            return Ok(planned);
+        }
+        planned.cost += Cost { work: 0.0, latency: LOCAL_ROUND_TRIP };
+        Ok(planned.then(SEEK, |input| Plan::Lock { input, targets }))
+    }
+}
