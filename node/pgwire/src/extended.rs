@@ -12,7 +12,7 @@ use crate::inbox::Inbox;
 use crate::interrupt::WorkerResult;
 use crate::output::Formats;
 use crate::portal::{Portal, PortalState, Statement};
-use crate::report::{from_parse, protocol_violation};
+use crate::report::protocol_violation;
 use crate::rows::{PendingRows, RowEncoding, tag};
 use crate::worker::Worker;
 
@@ -40,7 +40,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
 
     /// Prepares a query string with at most one statement. Returns `None` if it is empty.
     async fn prepare(&mut self, query: &str, types: &[u32]) -> WorkerResult<Option<Arc<Prepared>>> {
-        let mut parsed = crdb_sqlfront::parse(query).map_err(from_parse)?;
+        let mut parsed = crdb_sqlfront::parse(query).map_err(SqlError::from)?;
         if parsed.len() > 1 {
             let message = "cannot insert multiple commands into a prepared statement";
             return Err(SqlError::syntax(message).into());

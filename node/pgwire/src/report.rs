@@ -1,7 +1,6 @@
 //! Conversion of errors and notices to the fields of ErrorResponse and NoticeResponse.
 
 use crdb_sql::{Notice, Severity, SqlError, SqlState};
-use crdb_sqlfront::ParseError;
 
 use crate::frame::FrameError;
 
@@ -18,19 +17,6 @@ impl Fatal {
 /// Returns a protocol violation error (08P01).
 pub(crate) fn protocol_violation(message: impl Into<String>) -> SqlError {
     SqlError::new(SqlState("08P01"), message)
-}
-
-/// Converts a parse error to a SQL error.
-pub(crate) fn from_parse(error: ParseError) -> SqlError {
-    let mut sql = SqlError::new(SqlState(error.kind.sqlstate()), error.message)
-        .with_position(error.pos.known().unwrap_or(0));
-    if let Some(detail) = error.detail {
-        sql = sql.with_detail(detail);
-    }
-    if let Some(hint) = error.hint {
-        sql = sql.with_hint(hint);
-    }
-    sql
 }
 
 /// Replaces NUL bytes, which terminate strings on the wire.

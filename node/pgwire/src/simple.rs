@@ -13,7 +13,6 @@ use crate::inbox::Inbox;
 use crate::interrupt::{WorkerError, WorkerResult};
 use crate::latency::{self, Latencies, Latency};
 use crate::output::Formats;
-use crate::report::from_parse;
 use crate::rows::{PendingRows, RowEncoding, tag};
 use crate::worker::Worker;
 
@@ -69,7 +68,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             return self.simple_statement(statement, Duration::ZERO, true).await;
         }
         let began = Instant::now();
-        let statements = crdb_sqlfront::parse(text).map_err(from_parse)?;
+        let statements = crdb_sqlfront::parse(text).map_err(SqlError::from)?;
         let parse = began.elapsed();
         if statements.is_empty() {
             self.output.empty_query();

@@ -1,23 +1,10 @@
-//! A cursor: a query that is suspended between batches while its session does other work.
-//!
-//! The operators of the query and everything they read form one future, which pauses after each
-//! batch of rows. The cursor owns no transaction. It borrows the session's while it computes a
-//! batch, and returns it before it pauses.
-//!
-//! ```text
-//! Cursor::next ── transaction ─────────▶ TxnSlot ──▶ operators pull, scans read
-//!              ◀─ transaction and batch ─ TxnSlot ◀── the future pauses
-//! ```
+//! A cursor: a query that pauses after each batch of rows, while its session does other work.
 //!
 //! Invariants:
-//! 1. Outside a call of [`Cursor::next`] the session has its transaction. This also holds after a
-//!    call was dropped halfway, which ends the query.
-//! 2. Between calls the query holds the state of its operators but no batch.
-//! 3. A query resumes only if the role that began it still has its privileges.
+//! 1. Between calls the query holds the state of its operators but no batch.
+//! 2. A query resumes only if the role that began it still has its privileges.
 
-use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use crdb_kv::Txn;
@@ -28,11 +15,9 @@ use crdb_sql_plan::physical::{CachedPlan, StatementPlan};
 use crdb_sql_runtime::activity::{CancelFlag, WriteFlag};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::{Datum, Result, SqlError};
-use futures::future::BoxFuture;
-use parking_lot::Mutex;
 
 use super::build::build;
-use super::txn_slot::{BorrowedTxn, RowBatch, TxnSlot};
+use super::coroutine::{BorrowedTxn, Coroutine, Pause, RowBatch, Step};
 use super::{ExecCtx, StatementTxn};
 
 /// Everything that a suspended query needs, owned so that it can outlive the call that started it.
@@ -47,65 +32,23 @@ pub struct QueryContext {
 }
 
 /// A query that produces its rows batch by batch.
-pub struct Cursor {
-    /// The query's future, or `None` once it has ended. The mutex is never contended; it only makes
-    /// the cursor `Sync`.
-    run: Option<Mutex<BoxFuture<'static, Result<()>>>>,
-    slot: Arc<TxnSlot>,
-}
+pub struct Cursor(Coroutine<'static, ()>);
 
 impl Cursor {
     /// Creates a cursor for a query without starting it.
     pub fn new(query_context: QueryContext) -> Self {
-        let slot = Arc::<TxnSlot>::default();
-        let borrowed = BorrowedTxn::new(&slot);
-        Self { run: Some(Mutex::new(Box::pin(run(query_context, borrowed)))), slot }
+        Self(Coroutine::new(|borrowed| run(query_context, borrowed)))
     }
 
-    /// Returns the next non-empty batch, or `None` at the end. The transaction is moved out of
-    /// `owner` for the duration of the call. An error, or dropping the future, ends the query.
+    /// Returns the next non-empty batch, or `None` at the end. See [`Coroutine::resume`].
     pub async fn next(&mut self, owner: &mut Option<Txn>) -> Result<Option<RowBatch>> {
-        *self.slot.txn.lock() = owner.take();
-        let mut call = NextCall { cursor: self, owner, ended: false };
-        poll_fn(|cx| call.poll(cx)).await
-    }
-}
-
-/// One call of [`Cursor::next`]. Dropping it gives the transaction back to the caller.
-struct NextCall<'a> {
-    cursor: &'a mut Cursor,
-    owner: &'a mut Option<Txn>,
-    ended: bool,
-}
-
-impl NextCall<'_> {
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<RowBatch>>> {
-        let Some(run) = &mut self.cursor.run else {
-            self.ended = true;
-            return Poll::Ready(Ok(None));
-        };
-        let polled = run.get_mut().as_mut().poll(cx);
-        let batch = self.cursor.slot.batch.lock().take();
-        let outcome = match (polled, batch) {
-            (Poll::Pending, None) => return Poll::Pending,
-            (Poll::Pending, batch) => Ok(batch),
-            (Poll::Ready(result), _) => {
-                self.cursor.run = None;
-                result.map(|()| None)
-            }
-        };
-        self.ended = true;
-        Poll::Ready(outcome)
-    }
-}
-
-impl Drop for NextCall<'_> {
-    fn drop(&mut self) {
-        if !self.ended {
-            // Dropping the operators puts the borrowed transaction back into the slot.
-            self.cursor.run = None;
+        if self.0.has_ended() {
+            return Ok(None);
         }
-        *self.owner = self.cursor.slot.txn.lock().take();
+        match self.0.resume(owner).await? {
+            Step::Paused(Pause::Rows(batch)) => Ok(Some(batch)),
+            Step::Done(()) => Ok(None),
+        }
     }
 }
 
@@ -129,7 +72,7 @@ async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
         if !rows.is_empty()
             && let Some(borrowed) = ctx.txn.as_borrowed()
         {
-            borrowed.yield_batch(RowBatch { rows, bytes }).await;
+            borrowed.pause(Pause::Rows(RowBatch { rows, bytes })).await;
             refresh_rights(&mut ctx, &plan, &mut version).await?;
         }
     }

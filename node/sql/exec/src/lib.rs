@@ -13,6 +13,7 @@ mod batch;
 mod blocking;
 mod build;
 mod context;
+mod coroutine;
 mod count;
 mod cursor;
 mod expand;
@@ -38,19 +39,18 @@ mod srf;
 mod staged_writes;
 mod streaming;
 mod txn;
-mod txn_slot;
 mod virtual_table;
 mod waiting;
 mod window;
 mod write;
 
 pub use context::ExecCtx;
+pub use coroutine::{BorrowedTxn, Coroutine, Pause, RowBatch, Step};
 pub use cursor::{Cursor, QueryContext, recheck_rights};
 pub use pending_keys::DeferredChecks;
 pub use txn::{StatementTxn, commit};
-pub use txn_slot::RowBatch;
 pub use write::{
     Problem, ProblemKind, Verifier, WriteOutcome, backfill_indexes, check_deferred,
-    commit_statement, fill_rows, finish_statement, run_delete, run_insert, run_staged, run_update,
+    commit_statement, fill_rows, run_write,
     validate_rows,
 };

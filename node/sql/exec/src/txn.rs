@@ -12,7 +12,7 @@ use crdb_sql_runtime::activity::{CancelFlag, WriteFlag};
 use crdb_sql_runtime::kv::{Batch, Reply, txn_error};
 use crdb_value::{Result, SqlError, SqlState};
 
-use super::txn_slot::BorrowedTxn;
+use super::coroutine::BorrowedTxn;
 
 /// The operations that a statement may perform on its transaction.
 pub struct StatementTxn<'a> {
@@ -36,8 +36,8 @@ pub struct StatementTxn<'a> {
 enum TxnAccess<'a> {
     /// Exclusive access until the statement ends.
     Exclusive(&'a mut crdb_kv::Txn),
-    /// A cursor's access, which other statements may use between its batches.
-    Cursor(Box<BorrowedTxn>),
+    /// A coroutine's access, which ends whenever it pauses.
+    Borrowed(Box<BorrowedTxn>),
 }
 
 /// The result so far of checking that inserted keys are absent.
@@ -77,10 +77,10 @@ impl<'a> StatementTxn<'a> {
         }
     }
 
-    /// Creates the view for a cursor.
-    pub(super) fn borrowed(borrowed: BorrowedTxn, lock_timeout: Duration) -> Self {
+    /// Creates the view for a coroutine.
+    pub fn borrowed(borrowed: BorrowedTxn, lock_timeout: Duration) -> Self {
         Self {
-            access: TxnAccess::Cursor(Box::new(borrowed)),
+            access: TxnAccess::Borrowed(Box::new(borrowed)),
             autocommit: false,
             locks_reads: false,
             validates_reads: false,
@@ -90,18 +90,18 @@ impl<'a> StatementTxn<'a> {
         }
     }
 
-    /// Returns the borrowed transaction if the statement is a cursor.
+    /// Returns the borrowed transaction if the statement is a coroutine.
     pub(super) fn as_borrowed(&mut self) -> Option<&mut BorrowedTxn> {
         match &mut self.access {
             TxnAccess::Exclusive(_) => None,
-            TxnAccess::Cursor(borrowed) => Some(borrowed),
+            TxnAccess::Borrowed(borrowed) => Some(borrowed),
         }
     }
 
     fn kv(&mut self) -> Result<&mut crdb_kv::Txn> {
         match &mut self.access {
             TxnAccess::Exclusive(kv) => Ok(kv),
-            TxnAccess::Cursor(borrowed) => borrowed.txn(),
+            TxnAccess::Borrowed(borrowed) => borrowed.txn(),
         }
     }
 

@@ -6,15 +6,15 @@ use std::time::Duration;
 use crdb_kv::Txn;
 use crdb_sql_exec::{
     Cursor, DeferredChecks, ExecCtx, QueryContext, StatementTxn, WriteOutcome, commit_statement,
-    finish_statement, run_delete, run_insert, run_staged, run_update,
+    run_write,
 };
 use crdb_sql_plan::physical::{
-    CachedPlan, Explain, ExplainFormat, Explainer, Profile, QueryPlan, StagedPlan, StatementPlan,
+    CachedPlan, Explain, ExplainFormat, Explainer, Profile, QueryPlan, StatementPlan,
 };
 use crdb_sql_runtime::activity::WriteFlag;
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sql_runtime::memory::{Account, HeldMemory};
-use crdb_value::{Datum, Result, Row, SqlError, SqlState};
+use crdb_value::{Datum, Result, Row};
 
 use super::open_result::OpenResult;
 use super::txn::no_transaction;
@@ -91,80 +91,20 @@ impl PlanRun<'_> {
         Ok(PlanResult::Complete(result))
     }
 
-    /// Runs a write. Its errors show the values of a row only to a user who may read the table.
     async fn write(
         &self,
         ctx: &mut ExecCtx<'_>,
         plan: &StatementPlan,
         deferred: Option<&mut DeferredChecks>,
     ) -> Result<ExecResult> {
-        self.run_write(ctx, plan, deferred).await.map_err(|error| {
-            // A foreign key involves two tables, so its check decides by itself.
-            let shows_row = error.code == SqlState::PROGRAM_LIMIT
-                || error.code.0.starts_with("23") && error.code != SqlState::FOREIGN_KEY_VIOLATION;
-            let name = error.fields().table;
-            let written = plan.writes().flat_map(|it| [&it.target].into_iter().chain(&it.cascades));
-            let written = written.map(|it| &it.table);
-            let mut meant = written.filter(|it| name.as_ref().is_none_or(|name| *name == it.name));
-            let is_readable = meant.all(|table| self.info.env.rights.may_read(table.id));
-            if shows_row && !is_readable { error.without_detail() } else { error }
-        })
-    }
-
-    async fn run_write(
-        &self,
-        ctx: &mut ExecCtx<'_>,
-        plan: &StatementPlan,
-        deferred: Option<&mut DeferredChecks>,
-    ) -> Result<ExecResult> {
-        let (tag, rules, outcome) = match plan {
-            StatementPlan::Insert(insert) => {
-                ("INSERT 0", &insert.rules, run_insert(ctx, insert).await?)
-            }
-            StatementPlan::Update(update) => {
-                ("UPDATE", &update.rules, run_update(ctx, update).await?)
-            }
-            StatementPlan::Delete(delete) => {
-                ("DELETE", &delete.rules, run_delete(ctx, delete).await?)
-            }
-            StatementPlan::Staged(staged) => {
-                return Box::pin(self.run_staged(ctx, plan, staged, deferred)).await;
-            }
-            _ => return Err(SqlError::internal("a query or utility statement was run as a write")),
-        };
-        let WriteOutcome { count, rows, unchecked } = outcome;
-        finish_statement(ctx, rules, deferred).await?;
-        if self.autocommit {
-            commit_statement(ctx, Some(&rules.target.table), &unchecked).await?;
-        }
-        self.info.node.count_changed_rows(&rules.target.table, count as u64);
-        Ok(ExecResult {
-            rows,
-            tag: counted_tag(tag, count),
-            committed: self.autocommit,
-            ..ExecResult::default()
-        })
-    }
-
-    async fn run_staged(
-        &self,
-        ctx: &mut ExecCtx<'_>,
-        plan: &StatementPlan,
-        staged: &StagedPlan,
-        deferred: Option<&mut DeferredChecks>,
-    ) -> Result<ExecResult> {
-        let WriteOutcome { count, rows, .. } = run_staged(ctx, staged, deferred).await?;
-        if self.autocommit {
-            let table = plan.writes().next().map(|rules| &*rules.target.table);
-            commit_statement(ctx, table, &[]).await?;
-        }
+        let WriteOutcome { count, rows, .. } = run_write(ctx, plan, deferred).await?;
         let command = match plan.main() {
             StatementPlan::Insert(_) => "INSERT 0",
             StatementPlan::Update(_) => "UPDATE",
             StatementPlan::Delete(_) => "DELETE",
             _ => "SELECT",
         };
-        let tag = format!("{command} {count}");
+        let tag = counted_tag(command, count);
         Ok(ExecResult { rows, tag, committed: self.autocommit, ..ExecResult::default() })
     }
 

@@ -348,6 +348,15 @@ impl SqlError {
     }
 }
 
+impl From<crdb_sqlfront::ParseError> for SqlError {
+    fn from(error: crdb_sqlfront::ParseError) -> Self {
+        let sql = Self::new(SqlState(error.kind.sqlstate()), error.message);
+        let sql = sql.with_position(error.pos.known().unwrap_or(0));
+        let sql = error.detail.into_iter().fold(sql, Self::with_detail);
+        error.hint.into_iter().fold(sql, Self::with_hint)
+    }
+}
+
 impl fmt::Display for SqlError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)

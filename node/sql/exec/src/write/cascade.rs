@@ -28,7 +28,7 @@ use crate::build::build;
 use crate::pending_keys::{DeferredChecks, KeyActions, KeyEvent, KeyStep};
 
 /// Runs the actions and checks of a statement that has written all its rows.
-pub async fn finish_statement(
+pub(super) async fn finish_statement(
     ctx: &mut ExecCtx<'_>,
     rules: &WriteRules,
     deferred: Option<&mut DeferredChecks>,

@@ -15,7 +15,7 @@ use crate::ExecCtx;
 use crate::build::build;
 
 /// Runs an UPDATE.
-pub async fn run_update(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
+pub(super) async fn run_update(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
     if can_stream(plan) && is_single_pass(ctx, &plan.query)? {
         return update_streaming(ctx, plan).await;
     }
@@ -102,7 +102,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
 }
 
 /// Runs a DELETE.
-pub async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
+pub(super) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
     if is_single_pass(ctx, &plan.query)? {
         return delete_streaming(ctx, plan).await;
     }

@@ -20,7 +20,7 @@ use crate::apply::default_value;
 use crate::build::build;
 
 /// Runs an INSERT or UPSERT.
-pub async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
+pub(super) async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
     let mut seen = WrittenKeys::of_earlier_parts(ctx, plan).await?;
     if can_stream(plan) {
         return insert_streaming(ctx, plan, seen).await;

@@ -28,16 +28,14 @@ mod policy;
 mod problem;
 mod rows;
 mod staged;
+mod statement;
 mod unique;
 mod verify;
 mod writer;
 
 pub use backfill::{backfill_indexes, fill_rows, validate_rows};
-pub use cascade::finish_statement;
-pub use change::{run_delete, run_update};
 pub use foreign_key::check_deferred;
-pub use insert::run_insert;
 pub use problem::{Problem, ProblemKind};
 pub use rows::{WriteOutcome, commit_statement};
-pub use staged::run_staged;
+pub use statement::run_write;
 pub use verify::Verifier;

@@ -34,7 +34,7 @@ use crate::staged_writes::{StagedRows, StagedWrites};
 
 /// Runs a staged statement, including its foreign key checks. Returns the outcome of the main
 /// statement.
-pub async fn run_staged(
+pub(super) async fn run_staged(
     ctx: &mut ExecCtx<'_>,
     plan: &StagedPlan,
     deferred: Option<&mut DeferredChecks>,
