@@ -40,6 +40,8 @@ crdb_settings::limits! {
         pub enum_values: usize = 4096, min 64;
         /// The maximum nesting depth of views; more fails with 54001.
         pub view_depth: usize = 64, min 8;
+        /// The maximum nesting depth of statements that run others; more fails with 54001.
+        pub statement_depth: usize = 32, min 32;
         /// The total size of the queries that a statement's views expand to; more fails with 54001.
         pub view_bytes: usize = 4 << 20, min 64 << 10;
         /// The subexpressions that the windows of a statement may have in total, counting a named

@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use crdb_sql_expr::{CmpOp, compare_rows};
 use crdb_sql_plan::physical::{ApplyItem, ApplyKind, ColumnDefault, SubqueryKind};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
+use futures::FutureExt as _;
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
@@ -83,7 +84,7 @@ pub(super) async fn apply(
                 value
             }
             ApplyKind::Call(function) => {
-                Box::pin(super::waiting::call(ctx, *function, &operands)).await
+                super::waiting::call(ctx, *function, &operands).boxed().await
             }
             ApplyKind::Value => Ok(operands.into_iter().next().unwrap_or_default()),
         };

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_keys::{Key, Span};
+use crdb_sql_catalog::TableUse;
 use crdb_sql_catalog::limits::Limits;
 use crdb_sql_catalog::role::RoleId;
 use crdb_sql_expr::{Env, EvalCtx, SlotValue, row_memory};
@@ -16,7 +17,7 @@ use crdb_sql_runtime::temp::{Entry, Run, RunReader, RunWriter, StoredRows};
 use crdb_sql_runtime::yield_budget::YieldBudget;
 use crdb_value::{Datum, Result, Row};
 
-use super::pending_keys::PendingKeys;
+use super::pending_keys::{DeferredChecks, PendingKeys};
 use super::staged_writes::{StagedChange, StagedWrites};
 use super::txn::StatementTxn;
 
@@ -66,6 +67,18 @@ pub struct ExecCtx<'a> {
     pub(super) staged: Option<Box<StagedWrites>>,
     /// The row counts for EXPLAIN ANALYZE.
     pub(super) profile: Option<Profile>,
+    /// The state for nested statements, if the statement may run any.
+    pub(super) nesting: Option<Box<Nesting>>,
+}
+
+/// The state that a statement passes down to the statements that it runs.
+pub(super) struct Nesting {
+    /// The tables of each running statement, the outermost first.
+    pub(super) running: Vec<Arc<[TableUse]>>,
+    /// The failed checks of deferred constraints.
+    pub(super) deferred: DeferredChecks,
+    /// Whether a nested statement has failed, which may have left some of its writes.
+    pub(super) has_failed: bool,
 }
 
 impl<'a> ExecCtx<'a> {
@@ -101,7 +114,26 @@ impl<'a> ExecCtx<'a> {
             foreign_keys: PendingKeys::default(),
             staged: None,
             profile: None,
+            nesting: None,
         }
+    }
+
+    /// Lets a statement that uses `tables` run nested ones, which add to `deferred`. Its
+    /// transaction must be that of a coroutine.
+    pub fn allow_nested(&mut self, tables: Arc<[TableUse]>, deferred: DeferredChecks) {
+        let running = vec![tables];
+        self.nesting = Some(Box::new(Nesting { running, deferred, has_failed: false }));
+    }
+
+    /// Returns the checks that nested statements have deferred.
+    pub fn take_nested_checks(&mut self) -> DeferredChecks {
+        self.nesting.take().map(|it| it.deferred).unwrap_or_default()
+    }
+
+    /// Moves the memory account and the nesting state to a nested statement, or back.
+    pub(super) fn swap_shared_state(&mut self, nested: &mut ExecCtx<'_>) {
+        std::mem::swap(&mut self.account, &mut nested.account);
+        std::mem::swap(&mut self.nesting, &mut nested.nesting);
     }
 
     /// Returns the context for evaluating expressions.
@@ -128,7 +160,7 @@ impl<'a> ExecCtx<'a> {
         self.account.resize_to(self.reserved())
     }
 
-    fn reserved(&self) -> usize {
+    pub(super) fn reserved(&self) -> usize {
         self.memory.saturating_add(self.held.bytes()).saturating_add(self.foreign_keys.bytes)
     }
 

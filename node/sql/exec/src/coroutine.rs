@@ -4,11 +4,11 @@
 //! but borrows the session's while it runs.
 //!
 //! ```text
-//! Coroutine::resume ── transaction ─────────▶ Exchange ──▶ operators pull, scans read
+//! Coroutine::advance ─ transaction ─────────▶ Exchange ──▶ operators pull, scans read
 //!                   ◀─ transaction and Pause ─ Exchange ◀── the future pauses
 //! ```
 //!
-//! Invariant: outside a call of [`Coroutine::resume`] the session has its transaction. This also
+//! Invariant: outside a call of [`Coroutine::advance`] the session has its transaction. This also
 //! holds after a call was dropped halfway, which ends the statement.
 
 use std::future::poll_fn;
@@ -16,7 +16,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use crdb_kv::Txn;
+use crdb_sql_plan::physical::{CachedPlan, Column};
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::{Result, Row, SqlError};
+use futures::channel::oneshot;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
@@ -29,6 +32,25 @@ pub struct RowBatch {
 /// The reason for which a statement pauses.
 pub enum Pause {
     Rows(RowBatch),
+    /// The session has to plan and admit a nested statement.
+    Nested(Box<NestedRequest>),
+}
+
+/// A statement that a running one wants to run.
+pub struct NestedRequest {
+    pub text: String,
+    /// The OIDs of the types of `params`.
+    pub param_oids: Vec<u32>,
+    pub params: Row,
+    pub reply: oneshot::Sender<Result<NestedPlan>>,
+}
+
+/// A nested statement whose privileges are checked and whose tables are pinned.
+pub struct NestedPlan {
+    /// The session's state, with the catalog of the plan.
+    pub info: SessionInfo,
+    pub plan: Arc<CachedPlan>,
+    pub columns: Option<Arc<[Column]>>,
 }
 
 /// The outcome of resuming a statement.
@@ -69,21 +91,21 @@ impl<'a, T> Coroutine<'a, T> {
 
     /// Runs the statement until it pauses or ends. The transaction is moved out of `owner` for the
     /// duration of the call. An error, or dropping the future, ends the statement.
-    pub async fn resume(&mut self, owner: &mut Option<Txn>) -> Result<Step<T>> {
+    pub async fn advance(&mut self, owner: &mut Option<Txn>) -> Result<Step<T>> {
         *self.exchange.txn.lock() = owner.take();
-        let mut call = ResumeCall { coroutine: self, owner, has_returned: false };
+        let mut call = AdvanceCall { coroutine: self, owner, has_returned: false };
         poll_fn(|cx| call.poll(cx)).await
     }
 }
 
-/// One call of [`Coroutine::resume`]. Dropping it gives the transaction back to the caller.
-struct ResumeCall<'c, 'a, T> {
+/// One call of [`Coroutine::advance`]. Dropping it gives the transaction back to the caller.
+struct AdvanceCall<'c, 'a, T> {
     coroutine: &'c mut Coroutine<'a, T>,
     owner: &'c mut Option<Txn>,
     has_returned: bool,
 }
 
-impl<T> ResumeCall<'_, '_, T> {
+impl<T> AdvanceCall<'_, '_, T> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Step<T>>> {
         let Some(run) = &mut self.coroutine.run else {
             return Poll::Ready(Err(SqlError::internal("a statement was resumed after its end")));
@@ -103,7 +125,7 @@ impl<T> ResumeCall<'_, '_, T> {
     }
 }
 
-impl<T> Drop for ResumeCall<'_, '_, T> {
+impl<T> Drop for AdvanceCall<'_, '_, T> {
     fn drop(&mut self) {
         if !self.has_returned {
             // Dropping the operators puts the borrowed transaction back into the exchange.
@@ -133,12 +155,18 @@ impl BorrowedTxn {
         }
     }
 
+    /// Returns a handle for a nested statement. This one must not be used until that is dropped.
+    pub(super) fn lend(&mut self) -> Self {
+        self.return_txn();
+        Self { txn: None, exchange: Arc::clone(&self.exchange) }
+    }
+
     /// Pauses until the session resumes the statement.
     pub(super) async fn pause(&mut self, reason: Pause) {
         self.return_txn();
         *self.exchange.pause.lock() = Some(reason);
         let mut stopped = false;
-        // No waker is needed: the next call of `Coroutine::resume` polls again.
+        // No waker is needed: the next call of `Coroutine::advance` polls again.
         let asked = |_: &mut Context<'_>| match std::mem::replace(&mut stopped, true) {
             true => Poll::Ready(()),
             false => Poll::Pending,

@@ -40,13 +40,14 @@ impl Cursor {
         Self(Coroutine::new(|borrowed| run(query_context, borrowed)))
     }
 
-    /// Returns the next non-empty batch, or `None` at the end. See [`Coroutine::resume`].
+    /// Returns the next non-empty batch, or `None` at the end. See [`Coroutine::advance`].
     pub async fn next(&mut self, owner: &mut Option<Txn>) -> Result<Option<RowBatch>> {
         if self.0.has_ended() {
             return Ok(None);
         }
-        match self.0.resume(owner).await? {
+        match self.0.advance(owner).await? {
             Step::Paused(Pause::Rows(batch)) => Ok(Some(batch)),
+            Step::Paused(Pause::Nested(_)) => Err(SqlError::internal("a cursor ran a statement")),
             Step::Done(()) => Ok(None),
         }
     }

@@ -22,6 +22,7 @@ mod hash_aggregate;
 mod hash_filter;
 mod join;
 mod merge;
+mod nested;
 mod op;
 mod peek;
 mod pending_keys;
@@ -45,7 +46,7 @@ mod window;
 mod write;
 
 pub use context::ExecCtx;
-pub use coroutine::{BorrowedTxn, Coroutine, Pause, RowBatch, Step};
+pub use coroutine::{BorrowedTxn, Coroutine, NestedPlan, NestedRequest, Pause, RowBatch, Step};
 pub use cursor::{Cursor, QueryContext, recheck_rights};
 pub use pending_keys::DeferredChecks;
 pub use txn::{StatementTxn, commit};

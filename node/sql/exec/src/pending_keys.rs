@@ -185,6 +185,16 @@ impl DeferredChecks {
         self.bytes = 0;
     }
 
+    /// Returns an empty list with the same modes.
+    pub fn fork(&self) -> Self {
+        Self { checks: Vec::new(), bytes: 0, named: self.named.clone(), ..*self }
+    }
+
+    /// Adds the checks of a fork. Fails if all of them together exceed `max_bytes`.
+    pub fn merge(&mut self, fork: Self, max_bytes: usize) -> Result<()> {
+        fork.checks.into_iter().try_for_each(|(checks, _)| self.add(checks, max_bytes))
+    }
+
     /// Returns a copy for a catalog that the transaction has changed. `current` finds the plan of a
     /// constraint there. The values of one that was dropped, or validated for other types, are left
     /// out.

@@ -30,12 +30,18 @@ impl ExecCtx<'_> {
             let value = match self.slot_value(slot).await {
                 // Defer the error: the value may never be used, as in a CASE branch that is not
                 // taken.
-                Err(error) if is_data_error(&error) => SlotValue::Failed(error),
+                Err(error) if is_data_error(&error) && !self.has_failed_write() => {
+                    SlotValue::Failed(error)
+                }
                 value => value?,
             };
             self.slots.push(value);
         }
         Ok(())
+    }
+
+    fn has_failed_write(&self) -> bool {
+        self.nesting.as_ref().is_some_and(|it| it.has_failed)
     }
 
     async fn slot_value(&mut self, slot: &SlotPlan) -> Result<SlotValue> {
@@ -57,7 +63,7 @@ impl ExecCtx<'_> {
     }
 
     /// Runs a query to completion and buffers all its rows.
-    pub(crate) async fn run_query(&mut self, query: &QueryPlan) -> Result<Vec<Row>> {
+    pub async fn run_query(&mut self, query: &QueryPlan) -> Result<Vec<Row>> {
         if let Some(rows) = self.run_fast_path(query).await? {
             return Ok(rows);
         }

@@ -25,6 +25,8 @@ pub struct StatementTxn<'a> {
     pub locks_reads: bool,
     /// Whether the commit validates reads even under READ COMMITTED.
     pub(super) validates_reads: bool,
+    /// Whether an enclosing statement is still reading its snapshot.
+    is_nested: bool,
     /// The inserted key that made the last write fail, because it exists.
     pub(super) duplicate: Option<Key>,
     /// The reads that the profile has not counted yet, if there is one.
@@ -71,6 +73,7 @@ impl<'a> StatementTxn<'a> {
             autocommit,
             locks_reads: false,
             validates_reads: false,
+            is_nested: false,
             duplicate: None,
             work: None,
             lock_timeout,
@@ -84,10 +87,17 @@ impl<'a> StatementTxn<'a> {
             autocommit: false,
             locks_reads: false,
             validates_reads: false,
+            is_nested: false,
             duplicate: None,
             work: None,
             lock_timeout,
         }
+    }
+
+    /// Returns the view for a nested statement, if this one is a coroutine.
+    pub(super) fn lend<'b>(&mut self) -> Option<StatementTxn<'b>> {
+        let borrowed = self.as_borrowed()?.lend();
+        Some(StatementTxn { is_nested: true, ..StatementTxn::borrowed(borrowed, self.lock_timeout) })
     }
 
     /// Returns the borrowed transaction if the statement is a coroutine.
@@ -200,7 +210,9 @@ impl<'a> StatementTxn<'a> {
     /// Takes a new snapshot under READ COMMITTED. Call it only after the statement's query has
     /// ended.
     pub(super) fn renew_snapshot(&mut self) -> Result<()> {
-        self.kv()?.begin_statement();
+        if !self.is_nested {
+            self.kv()?.begin_statement();
+        }
         Ok(())
     }
 

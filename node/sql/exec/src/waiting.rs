@@ -1,5 +1,5 @@
-//! SQL functions that wait: `pg_sleep`, table and database sizes, advisory locks, sequences and the
-//! cancellation of backends.
+//! SQL functions that wait: `pg_sleep`, table and database sizes, advisory locks, sequences, nested
+//! statements and the cancellation of backends.
 
 use std::time::Duration;
 
@@ -28,13 +28,13 @@ pub(super) async fn call(
         .as_ref()
         .ok_or_else(|| SqlError::internal("a function was called without a catalog"))?;
     match (function, args) {
+        (BlockingFn::Execute, [Datum::Text(text), params @ ..]) => {
+            ctx.execute_as_json(text, params).await
+        }
         _ if args.iter().any(Datum::is_null) => Ok(Datum::Null),
         (BlockingFn::Sleep, [Datum::Float(seconds)]) => {
-            ctx.info
-                .node
-                .timer
-                .sleep(Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX))
-                .await;
+            let time = Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX);
+            info.node.timer.sleep(time).await;
             Ok(Datum::text(""))
         }
         (BlockingFn::Size(part), [Datum::Oid(oid)]) => match index_spans(catalog, *oid, part) {

@@ -196,16 +196,16 @@ impl Session {
     pub(super) async fn run_planned(&mut self, request: Request<'_>) -> Result<Execution> {
         let Request { prepared, params, cancel, last, buffer, .. } = request;
         let mut as_of = self.statement_as_of(&prepared.parsed.statement).await?;
-        if as_of.is_none()
-            && self.txn.is_none()
-            && matches!(&prepared.plan().statement, StatementPlan::Query(query) if !query.locks)
-        {
-            as_of = self.follower_read().filter(|_| last);
-        }
         if self.txn.is_none() {
+            let plan = prepared.plan();
+            // Nested statements pin their tables in an open transaction.
+            let is_alone = last && !plan.tables.has_nested;
+            if as_of.is_none() && matches!(&plan.statement, StatementPlan::Query(it) if !it.locks) {
+                as_of = self.follower_read().filter(|_| is_alone);
+            }
             // An autocommit statement would skip the ON COMMIT actions of temporary tables.
-            let writes = || prepared.plan().tables.uses.iter().any(|it| it.writes);
-            if last && !(self.has_commit_actions && writes()) {
+            let writes = || plan.tables.uses.iter().any(|it| it.writes);
+            if is_alone && !(self.has_commit_actions && writes()) {
                 return self.run_autocommit(prepared, params, cancel, as_of, buffer).await;
             }
             self.open(self.defaults, false);

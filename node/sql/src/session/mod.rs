@@ -35,6 +35,7 @@ mod interruption;
 mod jobs;
 mod login;
 mod modes;
+mod nested;
 mod open_result;
 mod plan_cache_mode;
 mod plan_run;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crdb_kv::Txn;
 use crdb_sql_exec::{
-    Cursor, DeferredChecks, ExecCtx, QueryContext, StatementTxn, WriteOutcome, commit_statement,
-    run_write,
+    BorrowedTxn, Cursor, DeferredChecks, ExecCtx, QueryContext, StatementTxn, WriteOutcome,
+    commit_statement, run_write,
 };
 use crdb_sql_plan::physical::{
     CachedPlan, Explain, ExplainFormat, Explainer, Profile, QueryPlan, StatementPlan,
@@ -76,7 +76,7 @@ impl PlanRun<'_> {
             StatementPlan::Query(query) => return self.query(plan, query, kv_slot).await,
             StatementPlan::Explain(explain) => explain_result(self.info, explain, None),
             StatementPlan::ExplainAnalyze(plan) => {
-                Box::pin(self.explain_analyze(plan, kv_slot, deferred)).await?
+                Box::pin(self.explain_analyze(&mut self.ctx(kv_slot)?, plan, deferred)).await?
             }
             statement => {
                 let mut ctx = self.ctx(kv_slot)?;
@@ -89,6 +89,32 @@ impl PlanRun<'_> {
             }
         };
         Ok(PlanResult::Complete(result))
+    }
+
+    /// Runs a statement that has nested ones to its end. Returns the checks that it has added to
+    /// `deferred` too.
+    pub(super) async fn with_nested(
+        self,
+        plan: &CachedPlan,
+        borrowed: BorrowedTxn,
+        mut deferred: DeferredChecks,
+    ) -> Result<(ExecResult, DeferredChecks)> {
+        let txn = StatementTxn::borrowed(borrowed, self.lock_timeout);
+        let mut ctx = ExecCtx::new(self.info, self.params, self.cancel, self.write_flag, txn);
+        ctx.allow_nested(Arc::clone(&plan.tables.uses), deferred.fork());
+        let result = match &plan.statement {
+            StatementPlan::Query(query) => {
+                let rows = ctx.run_query(query).await?;
+                ExecResult { tag: counted_tag("SELECT", rows.len()), rows, ..ExecResult::default() }
+            }
+            StatementPlan::Explain(explain) => explain_result(self.info, explain, None),
+            StatementPlan::ExplainAnalyze(explain) => {
+                self.explain_analyze(&mut ctx, explain, Some(&mut deferred)).await?
+            }
+            statement => self.write(&mut ctx, statement, Some(&mut deferred)).await?,
+        };
+        deferred.merge(ctx.take_nested_checks(), ctx.limits.memory_bytes)?;
+        Ok((ExecResult { memory: ctx.into_memory(), ..result }, deferred))
     }
 
     async fn write(
@@ -111,18 +137,18 @@ impl PlanRun<'_> {
     /// Runs a statement, and returns its plan with the rows that each operator produced.
     async fn explain_analyze(
         &self,
+        ctx: &mut ExecCtx<'_>,
         explain: &Explain,
-        kv_slot: &mut Option<Txn>,
         deferred: Option<&mut DeferredChecks>,
     ) -> Result<ExecResult> {
-        let (mut ctx, started) = (self.ctx(kv_slot)?, self.info.node.clock.wall_nanos());
+        let started = self.info.node.clock.wall_nanos();
         ctx.start_profile();
         let committed = match &explain.plan {
             StatementPlan::Query(query) => {
                 ctx.discard_query(query).await?;
-                self.release_locks(&mut ctx, query).await.map(|()| false)?
+                self.release_locks(ctx, query).await.map(|()| false)?
             }
-            plan => self.write(&mut ctx, plan, deferred).await?.committed,
+            plan => self.write(ctx, plan, deferred).await?.committed,
         };
         let micros = self.info.node.clock.wall_nanos().saturating_sub(started) / 1000;
         let result = explain_result(self.info, explain, Some((&ctx.finish_profile(), micros)));

@@ -379,7 +379,7 @@ impl Session {
 }
 
 /// Whether a statement has an AS OF SYSTEM TIME clause.
-fn has_as_of(statement: &Statement) -> bool {
+pub(super) fn has_as_of(statement: &Statement) -> bool {
     matches!(statement, Statement::Query(query) if query.as_of.is_some())
 }
 

@@ -9,6 +9,7 @@ use crdb_sql_plan::physical::{CachedPlan, PlanTables, Prepared, StatementPlan};
 use crdb_sql_runtime::catalog_cache::Snapshot;
 use crdb_sql_schema::DeadlockCheck;
 use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
+use futures::FutureExt as _;
 
 use super::plan_run::{PlanResult, PlanRun};
 use super::prepare::text_of;
@@ -142,18 +143,22 @@ impl Session {
         let mark = committed.then(|| kv.savepoint());
         self.registration.count_in_open_txn(open.info());
         self.check_read_only(&plan.statement, read_only, as_of)?;
-        let run = PlanRun {
-            info: &self.info,
-            write_flag: &self.write_flag,
-            params,
-            cancel,
-            lock_timeout: self.lock_timeout,
-            autocommit: false,
-            locks_reads: false,
-            buffer,
+        let ran = if plan.tables.has_nested {
+            self.run_with_nested(&plan, params, cancel).boxed().await.map(PlanResult::Complete)
+        } else {
+            let run = PlanRun {
+                info: &self.info,
+                write_flag: &self.write_flag,
+                params,
+                cancel,
+                lock_timeout: self.lock_timeout,
+                autocommit: false,
+                locks_reads: false,
+                buffer,
+            };
+            let open = self.txn.as_mut().ok_or_else(no_transaction)?;
+            run.plan(&plan, &mut open.kv, Some(&mut open.deferred)).await
         };
-        let open = self.txn.as_mut().ok_or_else(no_transaction)?;
-        let ran = run.plan(&plan, &mut open.kv, Some(&mut open.deferred)).await;
         self.record_unpinned_draws(&plan.tables.uses);
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
         // A replay would let go of an advisory lock that the client relies on from now on.
@@ -231,7 +236,7 @@ impl Session {
 
     /// Returns the plan to run, after checking the privileges that it needs. Every execution of a
     /// plan comes through here, whichever session made it.
-    async fn plan_of(
+    pub(super) async fn plan_of(
         &mut self,
         prepared: &Prepared,
         params: &[Datum],
@@ -350,7 +355,7 @@ impl Session {
         }
     }
 
-    fn check_read_only(
+    pub(super) fn check_read_only(
         &self,
         plan: &StatementPlan,
         read_only: bool,

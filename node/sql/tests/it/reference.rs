@@ -95,6 +95,7 @@ const CONDITIONALS: Section = Section {
         ("nullif", "T, T", "T"),
         ("if", "bool, T, T", "T"),
         ("pg_typeof", "any", "regtype"),
+        ("crdb_internal.execute", "text, any, ...", "jsonb"),
         ("enum_first enum_last", "enum", "the same"),
         ("enum_range", "enum [, enum]", "an array of it"),
         ("current_time current_timestamp localtime localtimestamp", "0 to 6", "that precision"),

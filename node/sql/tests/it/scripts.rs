@@ -35,6 +35,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "index_plans",
     "indexes",
     "named_objects_and_ddl",
+    "nested_statements",
     "privilege_escapes",
     "privileges",
     "pushdown",
@@ -126,7 +127,7 @@ scripts! {
     enums views view_dependencies view_privileges
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones
-    collations cursors grouping_sets named_objects_and_ddl named_statements row_assignments
+    collations cursors grouping_sets named_objects_and_ddl named_statements nested_statements row_assignments
     writes_in_with pushdown evaluation_counts planner_rewrites valid_forms
     column_privileges privilege_escapes role_settings row_security
 }

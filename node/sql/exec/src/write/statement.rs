@@ -2,6 +2,7 @@
 
 use crdb_sql_plan::physical::StatementPlan;
 use crdb_value::{Result, SqlError, SqlState};
+use futures::FutureExt as _;
 
 use super::cascade::finish_statement;
 use super::change::{run_delete, run_update};
@@ -44,7 +45,7 @@ async fn write(
         StatementPlan::Update(update) => (&update.rules, run_update(ctx, update).await?),
         StatementPlan::Delete(delete) => (&delete.rules, run_delete(ctx, delete).await?),
         StatementPlan::Staged(staged) => {
-            let outcome = Box::pin(run_staged(ctx, staged, deferred)).await?;
+            let outcome = run_staged(ctx, staged, deferred).boxed().await?;
             if commits {
                 let table = plan.writes().next().map(|rules| &*rules.target.table);
                 Box::pin(commit_statement(ctx, table, &[])).await?;

@@ -26,6 +26,12 @@ pub(super) fn function_name(name: &ast::ObjectName) -> String {
     }
 }
 
+/// Returns the error for a nested statement in a stored expression, whose author could otherwise
+/// act with the rights of its readers.
+pub(super) fn stored_execute_error() -> SqlError {
+    SqlError::unsupported("crdb_internal.execute in a stored expression")
+}
+
 impl Analyzer<'_> {
     pub(super) fn function_call(
         &mut self,
@@ -94,6 +100,7 @@ impl Analyzer<'_> {
                 }
             }
             "enum_first" | "enum_last" | "enum_range" => return self.enum_function(name, args),
+            "crdb_internal.execute" => return self.execute_call(args),
             "if" => return self.if_function(args),
             "pg_typeof" => {
                 let ty = args.first().map_or(SqlType::Unknown, Typed::ty);
@@ -147,6 +154,25 @@ impl Analyzer<'_> {
             .map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment))
             .collect::<Result<_>>()?;
         Ok(Typed::new(Raw::Call(FuncRef(resolved.entry), args), resolved.result))
+    }
+
+    /// Resolves `crdb_internal.execute(statement, parameter, ...)`.
+    fn execute_call(&mut self, args: Vec<Typed>) -> Result<Typed> {
+        if self.bindings.is_some() || self.home.is_some() {
+            return Err(stored_execute_error());
+        }
+        let mut args = args.into_iter();
+        let statement = args.next().ok_or_else(|| {
+            SqlError::new(SqlState::UNDEFINED_FUNCTION, "crdb_internal.execute needs a statement")
+        })?;
+        let mut operands = vec![self.coerce_implicit(statement, SqlType::Text)?];
+        for arg in args {
+            let ty = if arg.ty() == SqlType::Unknown { SqlType::Text } else { arg.ty() };
+            operands.extend([Raw::Const(Datum::Oid(ty.oid())), self.coerce_implicit(arg, ty)?]);
+        }
+        (self.volatile, self.has_nested, self.effects) = (true, true, self.effects + 1);
+        let call = Raw::Unplanned(Unplanned::Call(BlockingFn::Execute), operands);
+        Ok(Typed::new(call, SqlType::Jsonb))
     }
 
     /// Reads `date(x)` as `x::date`. Returns `None` if there is no such cast.

@@ -12,6 +12,7 @@ use crdb_value::names::{quote_ident, quote_literal};
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
+use super::call::stored_execute_error;
 use super::context::AnalysisContext;
 use super::enums::{column_type, with_qualified_types};
 use super::names::generated_name;
@@ -242,6 +243,9 @@ fn check_default(
             "cannot use subquery in DEFAULT expression",
         )
         .with_position(e.pos().0));
+    }
+    if analyzer.has_nested {
+        return Err(stored_execute_error());
     }
     let used = analyzer.uses.iter().map(|it| it.table);
     Ok(used.filter(|id| analyzer.snapshot.sequence_by_id(*id).is_some()).collect())

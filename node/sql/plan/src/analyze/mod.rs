@@ -153,6 +153,8 @@ pub(crate) struct Analyzer<'a> {
     /// See [`QueryPlan`](crate::physical::QueryPlan).
     locks: bool,
     locks_rows: bool,
+    /// See [`PlanTables::has_nested`].
+    has_nested: bool,
     /// The tables and sequences that the statement uses.
     uses: BTreeSet<TableUse>,
     /// The sequences of the default that is being analyzed, which may be in another database.
@@ -205,6 +207,7 @@ impl<'a> Analyzer<'a> {
             window_terms: 0,
             locks: false,
             locks_rows: false,
+            has_nested: false,
             uses: BTreeSet::new(),
             default_sequences: Vec::new(),
             draws_freely: false,
@@ -250,6 +253,7 @@ pub fn analyze(
         })
         .collect::<Result<_>>()?;
     let tables = PlanTables::new(snapshot, analyzer.uses, analyzer.needs, &plan);
+    let tables = PlanTables { has_nested: analyzer.has_nested, ..tables };
     Ok(Analyzed { plan, columns, params, tables, parameters: analyzer.parameters })
 }
 

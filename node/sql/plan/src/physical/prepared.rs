@@ -89,6 +89,8 @@ pub struct PlanTables {
     pub paused: Vec<u64>,
     /// The newest target of a write that is still in the state `Creating`.
     pub creating: Option<u64>,
+    /// Whether the statement runs nested ones, whose tables are known only then.
+    pub has_nested: bool,
 }
 
 impl PlanTables {
@@ -111,6 +113,7 @@ impl PlanTables {
             offline: offline.map(|table| table.modified).collect(),
             paused: tables().filter(|table| table.is_paused()).map(|table| table.id).collect(),
             creating: target.map(|table| table.id),
+            has_nested: false,
             needs,
             uses: uses.into_iter().collect(),
         }

@@ -170,6 +170,9 @@ pub enum BlockingFn {
     SetValue,
     /// The state of a sequence, as an array of `last_value` and, as 0 or 1, `is_called`.
     SequenceState,
+    /// `crdb_internal.execute`. The operands are a statement, and the OID of the type and the value
+    /// of each of its parameters.
+    Execute,
 }
 
 impl BlockingFn {

@@ -5,7 +5,7 @@ use crdb_value::{Datum, Json, Result, SqlType as S, json};
 use crate::EvalCtx;
 
 /// Converts a SQL value to JSON.
-pub(in crate::func) fn to_json(ctx: &EvalCtx<'_>, value: &Datum) -> Result<Json> {
+pub fn to_json(ctx: &EvalCtx<'_>, value: &Datum) -> Result<Json> {
     Ok(match value {
         Datum::Null => Json::Null,
         Datum::Bool(b) => Json::Bool(*b),

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use crdb_value::{Datum, Json, Result, SqlType as S};
 
-pub use self::convert::as_text;
-pub(super) use self::convert::{to_json, value_of};
+pub(super) use self::convert::value_of;
+pub use self::convert::{as_text, to_json};
 use self::path::invalid;
 use super::builtin::t::{BOOL, JSON, TEXT};
 use super::builtin::{Arg, Builtin, length, str_at};
