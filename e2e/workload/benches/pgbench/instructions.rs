@@ -20,11 +20,17 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
 use tokio::time::Instant;
 
-use crate::load::{Script, run_transactions};
+use crate::load::{Mode, Script, run_transactions};
 use crate::server::Servers;
 
-const SCRIPTS: [(Script, u32); 3] =
-    [(Script::SelectOnly, 4_000), (Script::Insert, 1_000), (Script::Tpcb, 500)];
+const SCRIPTS: [((Script, Mode), u32); 6] = [
+    ((Script::SelectOnly, Mode::Prepared), 4_000),
+    ((Script::SelectOnly, Mode::Simple), 4_000),
+    ((Script::Insert, Mode::Prepared), 1_000),
+    ((Script::Insert, Mode::Simple), 1_000),
+    ((Script::Tpcb, Mode::Prepared), 500),
+    ((Script::Tpcb, Mode::Simple), 500),
+];
 /// The number of transactions in the short run.
 const SHORT_RUN: u32 = 20;
 const IDLE_TIME: Duration = Duration::from_secs(5);
@@ -248,7 +254,7 @@ async fn count(servers: &Servers, counter: &Counter) -> Result<Vec<Counts>> {
 /// Prints the counts of all servers per transaction of one client, for both systems.
 pub(crate) async fn report(with_postgres: bool) -> Result<()> {
     println!(
-        "{:<11} {:<12} {:>12} {:>11} {:>12} {:>8}",
+        "{:<11} {:<21} {:>12} {:>11} {:>12} {:>8}",
         "system", "script", "instructions", "allocations", "system calls", "wake-ups"
     );
     for is_postgres in [false, true].into_iter().filter(|it| with_postgres || !it) {
@@ -263,11 +269,11 @@ pub(crate) async fn report(with_postgres: bool) -> Result<()> {
                 *sum = sum.plus(1.0, counts);
             }
         }
-        for ((script, _), sum) in SCRIPTS.into_iter().zip(sums) {
+        for (((script, mode), _), sum) in SCRIPTS.into_iter().zip(sums) {
             let (script, Counts { instructions, allocations, system_calls, wake_ups }) =
-                (script.name(), sum);
+                (format!("{} {}", script.name(), mode.name()), sum);
             println!(
-                "{name:<11} {script:<12} {instructions:>12.0} {allocations:>11.0} \
+                "{name:<11} {script:<21} {instructions:>12.0} {allocations:>11.0} \
                  {system_calls:>12.1} {wake_ups:>8.1}"
             );
         }

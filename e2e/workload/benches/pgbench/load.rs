@@ -73,7 +73,7 @@ pub(crate) enum Mode {
 }
 
 impl Mode {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Mode::Simple => "simple",
             Mode::Extended => "extended",
@@ -184,12 +184,16 @@ pub(crate) async fn measure(servers: &Servers, place: Gateways, run: &Run) -> Re
     })
 }
 
-/// Runs a number of prepared READ COMMITTED transactions on one connection to the first server,
-/// whose tables have scale 1.
-pub(crate) async fn run_transactions(servers: &Servers, script: Script, count: u32) -> Result<()> {
+/// Runs a number of READ COMMITTED transactions on one connection to the first server, whose tables
+/// have scale 1.
+pub(crate) async fn run_transactions(
+    servers: &Servers,
+    (script, mode): (Script, Mode),
+    count: u32,
+) -> Result<()> {
     let port = servers.ports(Gateways::First).first().copied().context("no port")?;
     let file = script.file()?;
-    let mut command = command(servers, port, 1, Mode::Prepared, 1, &file);
+    let mut command = command(servers, port, 1, mode, 1, &file);
     command.arg(format!("--transactions={count}"));
     command.env("PGOPTIONS", "-c default_transaction_isolation=read\\ committed");
     pgbench(command).await.map(drop)

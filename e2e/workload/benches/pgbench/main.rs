@@ -13,6 +13,8 @@ mod instructions;
 mod load;
 mod scans;
 mod server;
+mod timing;
+mod tpch;
 
 use anyhow::{Context as _, Result};
 use clap::Parser;
@@ -58,6 +60,9 @@ struct Args {
     /// Only load and scan a table of 100,000 rows for each unit of the scale
     #[arg(long)]
     scans: bool,
+    /// Only run the queries of TPC-H, at this scale factor
+    #[arg(long, value_name = "SCALE")]
+    tpch: Option<f64>,
     /// Also write the results to this file as JSON
     #[arg(long)]
     json: Option<std::path::PathBuf>,
@@ -75,6 +80,9 @@ async fn main() -> Result<()> {
     let ours = Servers::crdb(&[]).await?;
     if args.scans {
         return scans::all(&ours, &Servers::postgres(&[]).await?, args.scale * 100_000).await;
+    }
+    if let Some(scale) = args.tpch {
+        return tpch::all(&ours, &Servers::postgres(&[]).await?, scale).await;
     }
     println!("crdb: fill tables of scale {} ...", args.scale);
     ours.fill(args.scale).await.context("fill the tables of crdb")?;

@@ -7,9 +7,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use futures::SinkExt as _;
 use tokio::time::Instant;
-use tokio_postgres::{Client, SimpleQueryMessage};
+use tokio_postgres::Client;
 
 use crate::server::{Gateways, Servers};
+use crate::timing::median;
 
 /// The number of timed runs of each query, of which the median is reported.
 const RUNS: usize = 9;
@@ -39,13 +40,13 @@ pub(crate) async fn all(ours: &Servers, theirs: &Servers, rows: u32) -> Result<(
     postgres.batch_execute("VACUUM ANALYZE").await?;
     ours.gather_leases_of(&["scanned".to_owned()]).await?;
     for (name, sql) in QUERIES {
-        let (peer, expected) = median(&postgres, sql).await?;
+        let (peer, expected) = median(&postgres, sql, RUNS).await?;
         let mut times = Vec::new();
         for (client, pushdown) in
             [(&local, "on"), (&local, "off"), (&remote, "on"), (&remote, "off")]
         {
             client.batch_execute(&format!("SET enable_scan_pushdown = {pushdown}")).await?;
-            let (time, found) = median(client, sql).await?;
+            let (time, found) = median(client, sql, RUNS).await?;
             ensure!(found == expected, "{sql} returned {found:?}, not {expected:?}");
             times.push(time);
         }
@@ -94,22 +95,4 @@ async fn copy(client: &Client, rows: u32) -> Result<()> {
     }
     sink.finish().await?;
     Ok(())
-}
-
-/// Returns the median time of a query, and the values of its result.
-async fn median(client: &Client, sql: &str) -> Result<(Duration, Vec<Option<String>>)> {
-    let mut values = Vec::new();
-    for message in client.simple_query(sql).await.with_context(|| sql.to_owned())? {
-        if let SimpleQueryMessage::Row(row) = message {
-            values.extend((0..row.len()).map(|at| row.get(at).map(str::to_owned)));
-        }
-    }
-    let mut times = Vec::new();
-    for _ in 0..RUNS {
-        let began = Instant::now();
-        client.simple_query(sql).await?;
-        times.push(began.elapsed());
-    }
-    times.sort_unstable();
-    Ok((times.get(RUNS / 2).copied().unwrap_or_default(), values))
 }
