@@ -114,7 +114,7 @@ pub enum SendError {
         /// The maximum command size.
         limit: u64,
     },
-    /// The gets returned more than the batch's `budget_bytes`: retry with fewer keys. Locks that
+    /// The reads returned more than the batch's `budget_bytes`: retry with fewer keys. Locks that
     /// they acquired are kept.
     #[error("the batch exceeded its byte budget; the largest value has {largest} bytes")]
     OverBudget {

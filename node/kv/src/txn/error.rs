@@ -121,7 +121,7 @@ pub enum TxnError {
         /// The maximum command size.
         limit: u64,
     },
-    /// The gets returned more than [`crate::ReadOptions::budget_bytes`], and nothing counts as
+    /// The reads returned more than [`crate::ReadOptions::budget_bytes`], and nothing counts as
     /// read. Retry with fewer keys.
     #[error("the read exceeded its byte budget; the largest value has {largest} bytes")]
     OverBudget {

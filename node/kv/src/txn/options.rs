@@ -37,8 +37,8 @@ pub struct ReadOptions {
     pub wait_policy: WaitPolicy,
     /// The timeout for each lock, or zero for none.
     pub lock_timeout: Duration,
-    /// The total size of values above which gets fail with [`crate::TxnError::OverBudget`], or zero
-    /// for no limit. A single value never fails, nor does a response that completes the read.
+    /// The total size of values above which reads fail with [`crate::TxnError::OverBudget`], or
+    /// zero for no limit. A single value never fails, nor does a response that completes the read.
     pub budget_bytes: u64,
     /// Whether the commit validates the read even under READ COMMITTED.
     pub validate: bool,

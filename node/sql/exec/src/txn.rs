@@ -161,8 +161,7 @@ impl<'a> StatementTxn<'a> {
         Ok(self.count(read.map_err(|error| read_error(error, table))?))
     }
 
-    /// Like [`Self::read_locking`], for a batch of gets whose rows may total at most `budget`
-    /// bytes.
+    /// Like [`Self::read_locking`], for a batch whose rows may total at most `budget` bytes.
     pub(super) async fn look_up(
         &mut self,
         mut batch: Batch,

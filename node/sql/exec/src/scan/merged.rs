@@ -6,12 +6,15 @@ use std::collections::VecDeque;
 
 use crdb_keys::Span;
 use crdb_proto::kv::KeyValue;
+use crdb_sql_catalog::TableDesc;
 use crdb_sql_plan::physical::Lane;
 use crdb_sql_runtime::kv::Batch;
+use crdb_sql_runtime::memory::{HeldBytes, out_of_memory};
 use crdb_value::Result;
 
 use super::parallel::non_point;
 use crate::ExecCtx;
+use crate::txn::LookupResult;
 
 /// The state of a merged scan.
 pub(super) struct MergedReader {
@@ -26,6 +29,8 @@ struct Source {
     rest: Vec<Span>,
     prefix_bytes: usize,
     pairs: VecDeque<KeyValue>,
+    /// The reservation for the last row of the current page.
+    held: HeldBytes,
 }
 
 impl Source {
@@ -44,6 +49,7 @@ impl MergedReader {
             rest: vec![non_point(span)],
             prefix_bytes,
             pairs: VecDeque::new(),
+            held: HeldBytes::default(),
         };
         Self {
             groups: groups.into_iter().map(|it| it.into_iter().map(source).collect()).collect(),
@@ -56,7 +62,7 @@ impl MergedReader {
     }
 
     /// Returns up to `rows` keys, after at most one round trip.
-    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>, rows: u64) -> Result<Vec<KeyValue>> {
+    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>, table: &TableDesc, rows: u64) -> Result<Vec<KeyValue>> {
         let (mut pairs, reverse) = (Vec::new(), self.reverse);
         let Some(group) = self.groups.front_mut() else { return Ok(pairs) };
         let share = |total: u64| total.div_ceil(group.len().max(1) as u64);
@@ -67,9 +73,17 @@ impl MergedReader {
             for span in empty.iter_mut().filter_map(|it| it.rest.pop()) {
                 batch.scan(&span, most, bytes, reverse);
             }
-            let mut reply = ctx.txn.read(batch).await?;
+            let budget = ctx.limits.memory_bytes;
+            let LookupResult::Found(mut reply) = ctx.txn.look_up(batch, None, table, budget).await?
+            else {
+                return Err(out_of_memory(budget));
+            };
             for (at, source) in empty.into_iter().enumerate() {
                 source.pairs = reply.page(at)?.into_rows(&mut source.rest).into();
+                source.held = HeldBytes::default();
+                // The pages stay within `scan_bytes` together, apart from their last rows.
+                let last = source.pairs.back().map_or(0, |it| it.value.len());
+                ctx.hold(&mut source.held, last)?;
             }
         }
         while (pairs.len() as u64) < rows && !group.iter().any(Source::needs_page) {

@@ -28,7 +28,7 @@ use crdb_proto::kv::KeyValue;
 use crdb_sql_catalog::encoding::{RowDecoder, encode_row_key};
 use crdb_sql_expr::row_memory;
 use crdb_sql_plan::physical::{Access, LockWait, Point, RowLock, Scan, ScanOrder, ScanSpans};
-use crdb_sql_runtime::kv::Batch;
+use crdb_sql_runtime::kv::{Batch, Reply};
 use crdb_value::{Result, Row, SqlState};
 
 pub(super) use self::deferred_lock::LockOp;
@@ -424,6 +424,24 @@ impl<'p> ScanOp<'p> {
         points.take(most).map(|span| span.start.clone()).collect()
     }
 
+    /// Reads a batch with the wait policy of `lock`. Returns `None` if its rows exceed the budget,
+    /// after which `lookups` asks for fewer.
+    async fn read_within_budget(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        batch: Batch,
+        lock: Option<RowLock>,
+    ) -> Result<Option<Reply>> {
+        let budget = LookupSizer::budget(ctx.limits);
+        match ctx.txn.look_up(batch, lock, &self.scan.table, budget).await? {
+            LookupResult::Found(reply) => Ok(Some(reply)),
+            LookupResult::OverBudget(largest) => {
+                self.lookups.record_row_size(largest);
+                Ok(None)
+            }
+        }
+    }
+
     /// Gets the `keys` that exist, and takes `lock` on them. Returns `None` if the values exceed
     /// the budget; the caller then retries with fewer keys.
     async fn get_pairs(
@@ -432,16 +450,8 @@ impl<'p> ScanOp<'p> {
         keys: &[Bytes],
         lock: Option<RowLock>,
     ) -> Result<Option<Vec<KeyValue>>> {
-        let (batch, budget) = (build_gets(keys, lock), LookupSizer::budget(ctx.limits));
-
-        let mut reply =
-            match ctx.txn.look_up(batch, self.wait_policy, &self.scan.table, budget).await? {
-                LookupResult::Found(reply) => reply,
-                LookupResult::OverBudget(largest) => {
-                    self.lookups.record_row_size(largest);
-                    return Ok(None);
-                }
-            };
+        let read = self.read_within_budget(ctx, build_gets(keys, lock), self.wait_policy).await?;
+        let Some(mut reply) = read else { return Ok(None) };
         let mut pairs = Vec::with_capacity(keys.len());
         for (i, key) in keys.iter().enumerate() {
             // The row does not exist, or SKIP LOCKED skipped it.

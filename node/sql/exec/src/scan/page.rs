@@ -33,7 +33,7 @@ impl ScanOp<'_> {
         rows: u64,
     ) -> Result<Vec<KeyValue>> {
         let pairs = match &mut self.merged {
-            Some(merged) => Box::pin(merged.next(ctx, rows)).await?,
+            Some(merged) => Box::pin(merged.next(ctx, &self.scan.table, rows)).await?,
             None if self.reads_first_keys => Box::pin(self.read_first_keys(ctx, spans)).await?,
             None => self.read_in_order(ctx, spans, rows).await?,
         };
@@ -49,10 +49,13 @@ impl ScanOp<'_> {
     ) -> Result<Vec<KeyValue>> {
         let count = self.lookups.next(ctx.limits).min(spans.len());
         let (mut batch, mut pairs) = (Batch::new(), Vec::new());
-        for span in spans.drain(spans.len() - count..).rev() {
-            batch.scan(&span, 1, ctx.limits.scan_bytes, self.scan.order.reverse);
+        for span in spans.iter().rev().take(count) {
+            batch.scan(span, 1, ctx.limits.scan_bytes, self.scan.order.reverse);
         }
-        let mut reply = ctx.txn.read(batch).await?;
+        let Some(mut reply) = self.read_within_budget(ctx, batch, None).await? else {
+            return Ok(pairs);
+        };
+        spans.truncate(spans.len() - count);
         for at in 0..count {
             let mut rest = Vec::new();
             match reply.page(at)?.into_rows(&mut rest).pop() {
@@ -89,7 +92,16 @@ impl ScanOp<'_> {
         let mut asked = spans.split_off(spans.len() - count);
         // NOWAIT and SKIP LOCKED do not wait for intents either.
         let no_wait = self.wait_policy.filter(|lock| lock.wait != LockWait::Block);
-        let mut reply = ctx.txn.read_locking(page_of(&asked), no_wait, &self.scan.table).await?;
+        let reply = match count {
+            0 | 1 => Some(ctx.txn.read_locking(page_of(&asked), no_wait, &self.scan.table).await?),
+            // Each span returns at least one row, however large.
+            _ => self.read_within_budget(ctx, page_of(&asked), no_wait).await?,
+        };
+        let Some(mut reply) = reply else {
+            spans.append(&mut asked);
+            self.span_batch = count / 2;
+            return Ok(Vec::new());
+        };
         let mut pairs = Vec::new();
         for at in 0..count {
             let page = reply.page(at)?;
