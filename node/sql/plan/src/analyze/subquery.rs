@@ -107,7 +107,6 @@ impl Analyzer<'_> {
         let test = if let Raw::Not(test) = &mut typed.expr { &mut **test } else { &mut typed.expr };
         if let (Some(known), Raw::Unplanned(Unplanned::Subquery(sub), _)) =
             (&mut scope.subqueries, test)
-            && sub.correlated
             && !sub.plan.node.is_volatile()
         {
             **sub = known.entry(e.to_string()).or_insert_with(|| (**sub).clone()).clone();

@@ -11,6 +11,7 @@ mod hoist;
 mod outer_joins;
 mod prune;
 mod pushdown;
+mod row_numbers;
 mod subqueries;
 mod with_queries;
 
@@ -34,5 +35,6 @@ pub(crate) const REWRITES: &[(&str, Rule)] = &[
     ("hoist computed columns", hoist::hoist),
     ("make outer joins inner", outer_joins::reduce),
     ("push conditions down", pushdown::push_down),
+    ("limit numbered rows", row_numbers::limit),
     ("drop unused columns and joins", prune::prune),
 ];

@@ -44,6 +44,11 @@ const QUERIES: &[(u64, &str)] = &[
           ORDER BY o.created DESC, o.id DESC LIMIT 10",
     ),
     (10, "SELECT id FROM orders ORDER BY shipped LIMIT 10"),
+    (
+        20,
+        "SELECT * FROM (SELECT id, row_number() OVER (ORDER BY created) n FROM orders) s
+          WHERE n BETWEEN 11 AND 20",
+    ),
     (12, "SELECT id FROM orders ORDER BY created DESC, total, id LIMIT 10"),
     (
         10,
