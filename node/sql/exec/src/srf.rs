@@ -107,18 +107,18 @@ impl Series {
     fn new(from: &Datum, to: &Datum, step: Datum) -> Result<Self> {
         for (value, name) in [(from, "start value"), (to, "stop value"), (&step, "step size")] {
             if let Datum::Decimal(value) = value
-                && !matches!(**value, Decimal::Finite(_))
+                && !matches!(value, Decimal::Finite(_))
             {
                 let message = format!(
                     "{name} cannot be {}",
-                    if **value == Decimal::NaN { "NaN" } else { "infinity" }
+                    if *value == Decimal::NaN { "NaN" } else { "infinity" }
                 );
                 return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
             }
         }
         let sign = match &step {
             Datum::Int(step) => step.cmp(&0),
-            Datum::Decimal(step) => step.as_ref().cmp(&Decimal::zero()),
+            Datum::Decimal(step) => step.cmp(&Decimal::zero()),
             Datum::Interval(step) => step.total_micros().cmp(&0),
             _ => return Err(SqlError::internal("the step of a series has an unknown type")),
         };

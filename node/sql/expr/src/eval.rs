@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use crdb_value::stack::maybe_grow;
 use crdb_value::{Datum, Record, Result, SqlError, SqlState, cast};
 
 use super::slot_rows::{any_all, compare_rows};
@@ -65,7 +66,36 @@ impl Expr {
 
     /// Evaluates a condition. NULL counts as false.
     pub fn eval_bool(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<bool> {
-        Ok(self.eval_ref(ctx, row)?.as_bool() == Some(true))
+        Ok(self.truth(ctx, row)? == Some(true))
+    }
+
+    /// Evaluates a boolean expression, without building a datum for each comparison.
+    fn truth(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Option<bool>> {
+        let (left, right, decisive) = match self {
+            Self::Compare(op, left, right) => {
+                let compare = |l: &Datum, r: &Datum| {
+                    (!l.is_null() && !r.is_null()).then(|| op.is_satisfied_by(l.cmp(r)))
+                };
+                if let (Self::Column(at), Self::Const(value)) = (&**left, &**right)
+                    && let Some(own) = row.get(*at)
+                {
+                    return Ok(compare(own, value));
+                }
+                return Ok(compare(&*left.eval_ref(ctx, row)?, &*right.eval_ref(ctx, row)?));
+            }
+            Self::And(left, right) => (left, right, false),
+            Self::Or(left, right) => (left, right, true),
+            _ => return Ok(self.eval_ref(ctx, row)?.as_bool()),
+        };
+        let of = |operand: &Self| match operand {
+            Self::And(..) | Self::Or(..) => maybe_grow(|| operand.truth(ctx, row)),
+            _ => operand.truth(ctx, row),
+        };
+        let first = of(left)?;
+        if first == Some(decisive) {
+            return Ok(first);
+        }
+        Ok(of(right)?.filter(|second| *second == decisive || first.is_some()))
     }
 
     /// Evaluates the expression, and borrows constants, columns and parameters instead of cloning
@@ -105,18 +135,14 @@ impl Expr {
                 Some(SlotValue::Failed(error)) => return Err(error.clone()),
                 _ => return Err(missing_input_error("subquery result")),
             },
-            _ => Cow::Owned(crdb_value::stack::maybe_grow(|| self.eval_owned(ctx, row))?),
+            _ => Cow::Owned(maybe_grow(|| self.eval_owned(ctx, row))?),
         })
     }
 
     fn eval_owned(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
         Ok(match self {
-            Self::Compare(op, left, right) => {
-                let (l, r) = (left.eval_ref(ctx, row)?, right.eval_ref(ctx, row)?);
-                if l.is_null() || r.is_null() {
-                    return Ok(Datum::Null);
-                }
-                Datum::Bool(op.is_satisfied_by(l.as_ref().cmp(r.as_ref())))
+            Self::Compare(..) | Self::And(..) | Self::Or(..) => {
+                bool_to_datum(self.truth(ctx, row)?)
             }
             Self::Binary(op, left, right) => {
                 let (l, r) = (left.eval_ref(ctx, row)?, right.eval_ref(ctx, row)?);
@@ -126,22 +152,6 @@ impl Expr {
                 check_size(ctx, [l.as_ref(), r.as_ref()])?;
                 (op.f)(ctx, &l, &r)?
             }
-            Self::And(left, right) => match left.eval_ref(ctx, row)?.as_bool() {
-                Some(false) => Datum::Bool(false),
-                l => match (l, right.eval_ref(ctx, row)?.as_bool()) {
-                    (_, Some(false)) => Datum::Bool(false),
-                    (Some(true), Some(true)) => Datum::Bool(true),
-                    _ => Datum::Null,
-                },
-            },
-            Self::Or(left, right) => match left.eval_ref(ctx, row)?.as_bool() {
-                Some(true) => Datum::Bool(true),
-                l => match (l, right.eval_ref(ctx, row)?.as_bool()) {
-                    (_, Some(true)) => Datum::Bool(true),
-                    (Some(false), Some(false)) => Datum::Bool(false),
-                    _ => Datum::Null,
-                },
-            },
             Self::Not(expr) => bool_to_datum(expr.eval_ref(ctx, row)?.as_bool().map(|b| !b)),
             Self::IsNull(expr, negated) => {
                 Datum::Bool(match expr.eval_ref(ctx, row)?.as_ref() {

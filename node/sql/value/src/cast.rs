@@ -145,7 +145,7 @@ pub fn cast(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> 
         }
         (Datum::Decimal(d), T::Float8 | T::Float4) => {
             let float = d.to_f64();
-            if float.is_infinite() && matches!(d.as_ref(), Decimal::Finite(_)) {
+            if float.is_infinite() && matches!(d, Decimal::Finite(_)) {
                 return Err(SqlError::new(
                     SqlState::NUMERIC_OUT_OF_RANGE,
                     format!("\"{d}\" is out of range for type {to}"),

@@ -18,9 +18,9 @@ pub mod system_names;
 mod types;
 
 pub use datum::{
-    ArrayValue, DateOrder, Datum, Decimal, Fields, FormatSettings, Interval, Json, Record,
-    RelationNames, Row, RowMap, RowSet, civil, datetime, json, numeric_overflow, parse_bool, pow10,
-    push_hex,
+    ArrayValue, DateOrder, Datum, Decimal, Fields, FiniteDecimal, FormatSettings, Interval, Json,
+    Record, RelationNames, Row, RowMap, RowSet, civil, datetime, json, numeric_overflow,
+    parse_bool, pow10, push_hex,
 };
 pub use error::{ErrorFields, ErrorReport, Result, Retry, SqlError, SqlState};
 pub use types::{Category, SqlType, TypeSpec};

@@ -20,7 +20,7 @@ pub(super) fn encode(out: &mut Vec<u8>, value: &Decimal) {
         Decimal::NaN => return out.push(NAN),
         Decimal::NegInfinity => return out.push(NEG_INFINITY),
         Decimal::PosInfinity => return out.push(POS_INFINITY),
-        Decimal::Finite(value) => value,
+        Decimal::Finite(value) => value.to_big(),
     };
     let (int, scale) = value.as_bigint_and_exponent();
     let (sign, magnitude) = int.into_parts();

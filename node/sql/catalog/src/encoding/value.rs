@@ -85,6 +85,14 @@ fn take_text<'a>(input: &mut &'a [u8]) -> Result<&'a str> {
     std::str::from_utf8(take_bytes(input)?).map_err(corrupt)
 }
 
+fn take_decimal(input: &mut &[u8]) -> Result<Decimal> {
+    let text = take_bytes(input)?;
+    match Decimal::parse_plain(text) {
+        Some(decimal) => Ok(decimal),
+        None => Decimal::parse(std::str::from_utf8(text).map_err(corrupt)?),
+    }
+}
+
 /// Appends tag and payload of a value.
 pub fn put_datum(out: &mut Vec<u8>, value: &Datum) {
     match value {
@@ -179,7 +187,7 @@ pub fn take_datum(input: &mut &[u8]) -> Result<Datum> {
         TRUE => Datum::Bool(true),
         INT => Datum::Int(take_signed(input)?),
         FLOAT => Datum::Float(f64::from_be_bytes(take_array(input)?)),
-        DECIMAL => Datum::decimal(Decimal::parse(take_text(input)?)?),
+        DECIMAL => Datum::decimal(take_decimal(input)?),
         TEXT => Datum::text(take_text(input)?),
         BYTES => Datum::Bytes(Arc::from(take_bytes(input)?)),
         DATE => Datum::Date(i32::try_from(take_signed(input)?).map_err(corrupt)?),

@@ -36,7 +36,7 @@ fn evaluate_offset(eval: &EvalCtx<'_>, e: &Expr, side: &str) -> Result<Datum> {
         }
         Datum::Int(value) => *value >= 0,
         Datum::Float(value) => *value >= 0.0,
-        Datum::Decimal(value) => **value >= Decimal::zero(),
+        Datum::Decimal(value) => *value >= Decimal::zero(),
         Datum::Interval(value) => *value >= Interval::default(),
         _ => false,
     };

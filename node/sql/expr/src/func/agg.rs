@@ -294,7 +294,7 @@ impl Accumulator {
             Datum::Float(v) => self.float_sum += v,
             Datum::Decimal(v) => {
                 self.decimal = Some(match self.decimal.take() {
-                    None => v.as_ref().clone(),
+                    None => v.clone(),
                     Some(sum) => sum.add(v)?,
                 });
             }
@@ -307,7 +307,7 @@ impl Accumulator {
     fn add_square(&mut self, value: &Datum) -> Result<()> {
         let decimal = match value {
             Datum::Int(v) => Decimal::from(*v),
-            Datum::Decimal(v) => v.as_ref().clone(),
+            Datum::Decimal(v) => v.clone(),
             other => {
                 let x = datum_as_float(other);
                 // The update of Youngs and Cramer (1971). A plain sum of squares cancels when the
@@ -398,7 +398,7 @@ impl Accumulator {
                 }
                 Ok(Datum::decimal(match variance {
                     Decimal::Finite(d) => {
-                        Decimal::Finite(d.sqrt().unwrap_or_default()).round(scale)
+                        Decimal::from(d.to_big().sqrt().unwrap_or_default()).round(scale)
                     }
                     other => other,
                 }))

@@ -167,10 +167,10 @@ pub(crate) fn float_at(args: &[Datum], i: usize) -> f64 {
     }
 }
 
-pub(crate) fn decimal_at(args: &[Datum], i: usize) -> Arc<Decimal> {
+pub(crate) fn decimal_at(args: &[Datum], i: usize) -> Decimal {
     match args.get(i) {
-        Some(Datum::Decimal(v)) => Arc::clone(v),
-        _ => Arc::new(Decimal::zero()),
+        Some(Datum::Decimal(v)) => v.clone(),
+        _ => Decimal::zero(),
     }
 }
 

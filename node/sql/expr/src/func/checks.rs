@@ -80,7 +80,7 @@ pub(super) const TABLE: &[Builtin] = &[
     }),
     Builtin::new("scale", &[NUM], S::Int4, |_, a| {
         let number = decimal_at(a, 0);
-        Ok(match *number {
+        Ok(match number {
             Decimal::Finite(_) => Datum::Int(number.scale()),
             _ => Datum::Null,
         })

@@ -73,13 +73,13 @@ pub(super) fn sqrt(x: f64) -> Result<Datum> {
 fn decimal_sqrt(x: &Decimal) -> Result<Datum> {
     match x {
         Decimal::Finite(d) => {
-            let root = d.sqrt().ok_or_else(|| {
+            let root = d.to_big().sqrt().ok_or_else(|| {
                 SqlError::new(
                     SqlState::POWER_ARGUMENT,
                     "cannot take square root of a negative number",
                 )
             })?;
-            dec(Decimal::Finite(root).round(15.max(x.scale())))
+            dec(Decimal::from(root).round(15.max(x.scale())))
         }
         Decimal::NegInfinity => sqrt(-1.0),
         other => dec(other.clone()),
@@ -129,7 +129,7 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("abs", &[NUM], S::Numeric, |_, a| dec(decimal_at(a, 0).abs())),
     Builtin::new("abs", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).abs())),
     Builtin::new("sign", &[NUM], S::Numeric, |_, a| {
-        dec(Decimal::from(decimal_at(a, 0).as_ref().cmp(&Decimal::zero()) as i64))
+        dec(Decimal::from(decimal_at(a, 0).cmp(&Decimal::zero()) as i64))
     }),
     Builtin::new("sign", &[FLOAT], S::Float8, |_, a| {
         let x = float_at(a, 0);

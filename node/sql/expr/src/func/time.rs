@@ -149,7 +149,7 @@ fn trunc(unit: &str, micros: i64, ty: S) -> Result<i64> {
 
 fn seconds(micros: impl Into<BigInt>, scale: i64) -> Decimal {
     // The result is in units of 10^`scale` microseconds: seconds for 6, milliseconds for 3.
-    Decimal::Finite(bigdecimal::BigDecimal::new(micros.into(), scale))
+    Decimal::from(bigdecimal::BigDecimal::new(micros.into(), scale))
 }
 
 /// Converts an astronomical year to a calendar year, which skips year 0.

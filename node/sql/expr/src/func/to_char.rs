@@ -165,11 +165,11 @@ fn number(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         _ => cast(value, SqlType::Float8, SqlType::Numeric, &ctx.env.format)?,
     };
     let value = decimal_at(&[value], 0);
-    let Decimal::Finite(value) = value.as_ref() else {
+    let Decimal::Finite(value) = value else {
         return Err(SqlError::unsupported("to_char of NaN and infinity"));
     };
     let scale = i64::try_from(fraction.len()).unwrap_or(0);
-    let text = value.with_scale_round(scale, RoundingMode::HalfUp).to_plain_string();
+    let text = value.to_big().with_scale_round(scale, RoundingMode::HalfUp).to_plain_string();
     let sign = match (text.starts_with('-'), signed) {
         (true, _) => "-",
         (_, Some(_)) => "+",

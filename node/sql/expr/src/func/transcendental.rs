@@ -24,14 +24,14 @@ const MAX_EXACT_DIGITS: f64 = 131_072.0;
 
 /// Returns the natural logarithm.
 pub(super) fn ln(x: &Decimal) -> Result<Decimal> {
-    let Some(positive) = check_positive(x)? else { return Ok(x.clone()) };
+    let Some(positive) = &check_positive(x)? else { return Ok(x.clone()) };
     let scale = result_scale(ln_weight(positive), &[x]);
-    Ok(Decimal::Finite(ln_at(positive, scale)).round(scale))
+    Ok(Decimal::from(ln_at(positive, scale)).round(scale))
 }
 
 /// Returns the logarithm of `x` to `base`.
 pub(super) fn log(base: &Decimal, x: &Decimal) -> Result<Decimal> {
-    let (Some(b), Some(a)) = (check_positive(base)?, check_positive(x)?) else {
+    let (Some(b), Some(a)) = (&check_positive(base)?, &check_positive(x)?) else {
         return ln(x)?.div(&ln(base)?);
     };
     // A base near 1 has a tiny logarithm, and the division magnifies every error by it.
@@ -40,7 +40,7 @@ pub(super) fn log(base: &Decimal, x: &Decimal) -> Result<Decimal> {
         return Err(numeric_overflow());
     }
     let scale = result_scale(ln_weight(a) - ln_weight(b), &[base, x]);
-    let [a, b] = [a, b].map(|it| Decimal::Finite(ln_at(it, scale + 2 * truncate_to_i64(lost))));
+    let [a, b] = [a, b].map(|it| Decimal::from(ln_at(it, scale + 2 * truncate_to_i64(lost))));
     Ok(a.div(&b)?.round(scale))
 }
 
@@ -48,7 +48,7 @@ pub(super) fn log(base: &Decimal, x: &Decimal) -> Result<Decimal> {
 pub(super) fn exp(x: &Decimal) -> Result<Decimal> {
     let Decimal::Finite(finite) = x else { return Decimal::from_f64(x.to_f64().exp()) };
     let weight = x.to_f64() * LOG10_E;
-    exponential(weight, result_scale(weight, &[x]), |_| finite.clone())
+    exponential(weight, result_scale(weight, &[x]), |_| finite.to_big().into_owned())
 }
 
 /// Returns `x` to the power of `y`.
@@ -56,6 +56,7 @@ pub(super) fn power(x: &Decimal, y: &Decimal) -> Result<Decimal> {
     let (Decimal::Finite(base), Decimal::Finite(exponent)) = (x, y) else {
         return Decimal::from_f64(math::power(x.to_f64(), y.to_f64())?);
     };
+    let (base, exponent) = (&*base.to_big(), &*exponent.to_big());
     let zero_inverted = base.is_zero() && exponent.is_negative();
     math::check_power(zero_inverted, base.is_negative() && !exponent.is_integer())?;
     if base.is_zero() || exponent.is_zero() {
@@ -65,7 +66,7 @@ pub(super) fn power(x: &Decimal, y: &Decimal) -> Result<Decimal> {
     let weight = power_weight(&size, exponent);
     let scale = result_scale(weight, &[x, y]);
     let result = match exact_power(&size, exponent, scale) {
-        Some(exact) => Decimal::Finite(exact).round(scale),
+        Some(exact) => Decimal::from(exact).round(scale),
         None => exponential(weight, scale, |digits| {
             ln_at(&size, digits + truncate_to_i64(log10(exponent)).max(0)) * exponent
         })?,
@@ -91,11 +92,11 @@ fn exact_power(base: &BigDecimal, exponent: &BigDecimal, scale: i64) -> Option<B
 }
 
 /// Checks that the argument of a logarithm is positive. Returns `None` for NaN and infinity.
-fn check_positive(x: &Decimal) -> Result<Option<&BigDecimal>> {
+fn check_positive(x: &Decimal) -> Result<Option<BigDecimal>> {
     if *x != Decimal::NaN {
         math::check_logarithm(x.cmp(&Decimal::zero()))?;
     }
-    Ok(if let Decimal::Finite(finite) = x { Some(finite) } else { None })
+    Ok(if let Decimal::Finite(finite) = x { Some(finite.to_big().into_owned()) } else { None })
 }
 
 /// Returns the scale for a result of about 10^`weight`.
@@ -129,7 +130,7 @@ fn ln_weight(x: &BigDecimal) -> f64 {
 
 /// Estimates log10 of base^exponent.
 fn power_weight(base: &BigDecimal, exponent: &BigDecimal) -> f64 {
-    let float = |it: BigDecimal| Decimal::Finite(it.with_prec(17)).to_f64();
+    let float = |it: BigDecimal| Decimal::from(it.with_prec(17)).to_f64();
     let distance = base - BigDecimal::one();
     // This close to 1 a float loses the logarithm, but ln x is almost x - 1.
     if log10(&distance) < -8.0 {
@@ -199,5 +200,5 @@ fn exponential(
     for _ in 0..HALVINGS {
         sum = &sum * &sum / &one;
     }
-    Ok(Decimal::Finite(BigDecimal::new(sum, places)).round(scale))
+    Ok(Decimal::from(BigDecimal::new(sum, places)).round(scale))
 }

@@ -165,7 +165,7 @@ pub fn take_partial(input: &mut &[u8]) -> Result<PartialState> {
     let (count, high, low) = (int()?, int()?, int()?);
     let mut decimal = || match take_datum(input)? {
         Datum::Null => Ok(None),
-        Datum::Decimal(value) => Ok(Some(std::sync::Arc::unwrap_or_clone(value))),
+        Datum::Decimal(value) => Ok(Some(value)),
         _ => Err(invalid_output("a sum is not a decimal")),
     };
     let (decimal, decimal_squares) = (decimal()?, decimal()?);

@@ -270,7 +270,7 @@ fn encode_numeric(value: &Decimal, out: &mut Vec<u8>) {
         Decimal::NaN => return header(out, 0, 0, NUMERIC_NAN, 0),
         Decimal::PosInfinity => return header(out, 0, 0, NUMERIC_PINF, 0),
         Decimal::NegInfinity => return header(out, 0, 0, NUMERIC_NINF, 0),
-        Decimal::Finite(value) => value,
+        Decimal::Finite(value) => value.to_big(),
     };
     let (int, scale) = value.as_bigint_and_exponent();
     let (sign, magnitude) = int.into_parts();
@@ -342,5 +342,5 @@ fn decode_numeric(bytes: &[u8]) -> Option<Decimal> {
     } else {
         BigDecimal::new(int, -exponent)
     };
-    Some(Decimal::Finite(value.with_scale(scale)))
+    Some(value.with_scale(scale).into())
 }

@@ -1,26 +1,25 @@
 //! NUMERIC: decimals of any size, NaN and the infinities.
 
-use std::cmp::Ordering;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
-use bigdecimal::num_bigint::{BigInt, Sign};
+use bigdecimal::num_bigint::BigInt;
 use bigdecimal::{BigDecimal, RoundingMode, Signed, ToPrimitive, Zero};
 
+use super::finite::{FiniteDecimal, Small};
 use crate::error::{Result, SqlError, SqlState};
 
 /// A value of type NUMERIC.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Decimal {
-    /// Below every number.
-    NegInfinity,
-    /// A number; its scale is the count of digits shown after the point.
-    Finite(BigDecimal),
-    /// Above every number.
-    PosInfinity,
     /// Not a number; equal to itself and sorted below every number, as in CockroachDB.
     NaN,
+    /// Below every number.
+    NegInfinity,
+    /// A number.
+    Finite(FiniteDecimal),
+    /// Above every number.
+    PosInfinity,
 }
 
 /// The precision of a quotient: PostgreSQL's minimum of 16 significant digits, plus one group of 4.
@@ -38,13 +37,24 @@ impl Decimal {
     /// Zero.
     #[must_use]
     pub fn zero() -> Self {
-        Self::Finite(BigDecimal::zero())
+        0_i64.into()
+    }
+
+    #[inline]
+    fn small(&self) -> Option<Small> {
+        if let Self::Finite(finite) = self { finite.small() } else { None }
+    }
+
+    /// Returns the result of an operation on two small values, unless it is not small.
+    #[inline]
+    fn of_small(&self, other: &Self, op: fn(Small, Small) -> Option<Small>) -> Option<Self> {
+        op(self.small()?, other.small()?).map(Self::from)
     }
 
     fn checked(value: BigDecimal) -> Result<Self> {
         let scale = value.fractional_digit_count();
         if scale > MAX_SCALE {
-            return Ok(Self::Finite(value.with_scale_round(MAX_SCALE, RoundingMode::HalfUp)));
+            return Ok(value.with_scale_round(MAX_SCALE, RoundingMode::HalfUp).into());
         }
         // A negative scale stands for trailing zeros before the point. Expand them.
         let value = if scale < 0 {
@@ -58,7 +68,7 @@ impl Decimal {
         if value.digits() > MAX_DIGITS {
             return Err(overflow());
         }
-        Ok(Self::Finite(value))
+        Ok(value.into())
     }
 
     /// Converts a float, rounded to 15 significant digits.
@@ -71,9 +81,9 @@ impl Decimal {
             // PostgreSQL's cast from float8 uses the same precision.
             Self::parse(&format!("{value:.14e}")).map(|d| match d {
                 Self::Finite(d) => {
-                    let plain = d.normalized();
+                    let plain = d.to_big().normalized();
                     let scale = plain.fractional_digit_count().max(0);
-                    Self::Finite(plain.with_scale(scale))
+                    plain.with_scale(scale).into()
                 }
                 other => other,
             })
@@ -88,6 +98,7 @@ impl Decimal {
             Self::PosInfinity => f64::INFINITY,
             Self::NegInfinity => f64::NEG_INFINITY,
             Self::Finite(d) => {
+                let d = d.to_big();
                 f64::from_str(&d.to_string()).ok().or_else(|| d.to_f64()).unwrap_or(f64::NAN)
             }
         }
@@ -97,13 +108,25 @@ impl Decimal {
     #[must_use]
     pub fn to_i64(&self) -> Option<i64> {
         match self {
-            Self::Finite(d) => d.with_scale_round(0, RoundingMode::HalfUp).to_i64(),
+            Self::Finite(d) => d.to_big().with_scale_round(0, RoundingMode::HalfUp).to_i64(),
             _ => None,
         }
     }
 
     /// Reads a literal.
+    #[inline]
     pub fn parse(text: &str) -> Result<Self> {
+        Self::parse_plain(text.as_bytes()).map_or_else(|| Self::parse_any(text), Ok)
+    }
+
+    /// Reads a short number without an exponent, quickly. Returns `None` for any other text.
+    #[inline]
+    #[must_use]
+    pub fn parse_plain(text: &[u8]) -> Option<Self> {
+        Small::parse(text).map(Self::from)
+    }
+
+    fn parse_any(text: &str) -> Result<Self> {
         let trimmed = text.trim();
         let invalid = || {
             SqlError::new(
@@ -143,9 +166,7 @@ impl Decimal {
             Self::NaN => 1,
             Self::PosInfinity => 1,
             Self::NegInfinity => -1,
-            Self::Finite(d) if d.is_zero() => 0,
-            Self::Finite(d) if d.is_negative() => -1,
-            Self::Finite(_) => 1,
+            Self::Finite(_) => self.cmp(&Self::zero()) as i32,
         }
     }
 
@@ -161,21 +182,24 @@ impl Decimal {
     #[must_use]
     pub fn scale(&self) -> i64 {
         match self {
-            Self::Finite(d) => d.fractional_digit_count().max(0),
+            Self::Finite(d) => d.to_big().fractional_digit_count().max(0),
             _ => 0,
         }
     }
 
     /// Returns the heap size of the digits in bytes.
+    #[inline]
     pub fn memory(&self) -> usize {
-        let Self::Finite(d) = self else { return 0 };
-        usize::try_from(d.as_bigint_and_scale().0.bits().div_ceil(64) * 8).unwrap_or(usize::MAX)
+        if let Self::Finite(finite) = self { finite.memory() } else { 0 }
     }
 
     /// Returns the sum.
     pub fn add(&self, other: &Self) -> Result<Self> {
+        if let Some(sum) = self.of_small(other, Small::checked_add) {
+            return Ok(sum);
+        }
         match (self, other) {
-            (Self::Finite(a), Self::Finite(b)) => Self::checked(a + b),
+            (Self::Finite(a), Self::Finite(b)) => Self::checked(&*a.to_big() + &*b.to_big()),
             (Self::NaN, _) | (_, Self::NaN) => Ok(Self::NaN),
             (Self::Finite(_), x) | (x, Self::Finite(_)) => Ok(x.clone()),
             (a, b) if a.sign() == b.sign() => Ok(a.clone()),
@@ -187,7 +211,10 @@ impl Decimal {
     #[must_use]
     pub fn neg(&self) -> Self {
         match self {
-            Self::Finite(d) => Self::Finite(-d.clone()),
+            Self::Finite(d) => match d.small().and_then(Small::checked_neg) {
+                Some(small) => small.into(),
+                None => (-d.to_big().into_owned()).into(),
+            },
             Self::NaN => Self::NaN,
             Self::PosInfinity => Self::NegInfinity,
             Self::NegInfinity => Self::PosInfinity,
@@ -207,8 +234,12 @@ impl Decimal {
 
     /// Returns the product.
     pub fn mul(&self, other: &Self) -> Result<Self> {
+        if let Some(product) = self.of_small(other, Small::checked_mul) {
+            return Ok(product);
+        }
         match (self, other) {
             (Self::Finite(a), Self::Finite(b)) => {
+                let (a, b) = (&*a.to_big(), &*b.to_big());
                 // The library drops trailing zeros when a factor is 1.
                 let scale = a.fractional_digit_count() + b.fractional_digit_count();
                 Self::checked((a * b).with_scale(scale))
@@ -225,6 +256,7 @@ impl Decimal {
         }
         match (self, other) {
             (Self::Finite(a), Self::Finite(b)) => {
+                let (a, b) = (&*a.to_big(), &*b.to_big());
                 let scale = division_scale(a, b);
                 let (an, asc) = a.as_bigint_and_exponent();
                 let (bn, bsc) = b.as_bigint_and_exponent();
@@ -238,9 +270,7 @@ impl Decimal {
             }
             (Self::NaN, _) | (_, Self::NaN) => Ok(Self::NaN),
             (Self::Finite(_), _) => Ok(Self::zero()),
-            (a, Self::Finite(b)) => {
-                Ok(Self::infinity(a.sign() * if b.is_negative() { -1 } else { 1 }))
-            }
+            (a, Self::Finite(_)) => Ok(Self::infinity(a.sign() * other.sign())),
             _ => Ok(Self::NaN),
         }
     }
@@ -258,7 +288,7 @@ impl Decimal {
             return Err(SqlError::new(SqlState::DIVISION_BY_ZERO, "division by zero"));
         }
         match (self, other) {
-            (Self::Finite(a), Self::Finite(b)) => Self::checked(a % b),
+            (Self::Finite(a), Self::Finite(b)) => Self::checked(&*a.to_big() % &*b.to_big()),
             (Self::Finite(_), Self::PosInfinity | Self::NegInfinity) => Ok(self.clone()),
             _ => Ok(Self::NaN),
         }
@@ -276,8 +306,8 @@ impl Decimal {
         match self {
             Self::Finite(d) => {
                 let scale = scale.clamp(-MAX_DIGITS.cast_signed(), MAX_SCALE);
-                let rounded = d.with_scale_round(scale, mode);
-                Self::Finite(if scale < 0 { rounded.with_scale(0) } else { rounded })
+                let rounded = d.to_big().with_scale_round(scale, mode);
+                Self::from(if scale < 0 { rounded.with_scale(0) } else { rounded })
             }
             other => other.clone(),
         }
@@ -285,6 +315,9 @@ impl Decimal {
 
     /// Rounds to the scale of `numeric(precision, scale)`; an error when it does not fit.
     pub fn fit(&self, precision: i32, scale: i32) -> Result<Self> {
+        if let Some(fitted) = self.small().and_then(|it| it.widened(precision, scale)) {
+            return Ok(fitted.into());
+        }
         let error = || {
             SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, "numeric field overflow").with_detail(
                 format!(
@@ -304,7 +337,7 @@ impl Decimal {
                 let rounded = self.round(i64::from(scale));
                 if let Self::Finite(d) = &rounded {
                     let limit = BigDecimal::new(pow10(i64::from(precision)), i64::from(scale));
-                    if d.abs() >= limit {
+                    if d.to_big().abs() >= limit {
                         return Err(error());
                     }
                 }
@@ -351,54 +384,26 @@ fn division_scale(a: &BigDecimal, b: &BigDecimal) -> i64 {
 }
 
 impl From<i64> for Decimal {
-    fn from(value: i64) -> Self {
-        Self::Finite(BigDecimal::from(value))
+    fn from(digits: i64) -> Self {
+        Small { digits, scale: 0 }.into()
     }
 }
 
 impl From<i128> for Decimal {
     fn from(value: i128) -> Self {
-        Self::Finite(BigDecimal::from(value))
+        BigDecimal::from(value).into()
     }
 }
 
-impl PartialEq for Decimal {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
+impl From<BigDecimal> for Decimal {
+    fn from(value: BigDecimal) -> Self {
+        Self::Finite(value.into())
     }
 }
 
-impl Eq for Decimal {}
-
-impl Hash for Decimal {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        match self {
-            Self::Finite(d) => d.normalized().hash(state),
-            other => std::mem::discriminant(other).hash(state),
-        }
-    }
-}
-
-impl PartialOrd for Decimal {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Decimal {
-    fn cmp(&self, other: &Self) -> Ordering {
-        fn rank(d: &Decimal) -> u8 {
-            match d {
-                Decimal::NaN => 0,
-                Decimal::NegInfinity => 1,
-                Decimal::Finite(_) => 2,
-                Decimal::PosInfinity => 3,
-            }
-        }
-        match (self, other) {
-            (Self::Finite(a), Self::Finite(b)) => a.cmp(b),
-            (a, b) => rank(a).cmp(&rank(b)),
-        }
+impl From<Small> for Decimal {
+    fn from(value: Small) -> Self {
+        Self::Finite(value.into())
     }
 }
 
@@ -410,10 +415,17 @@ impl fmt::Display for Decimal {
             Self::NegInfinity => return f.write_str("-Infinity"),
             Self::Finite(d) => d,
         };
-        let (int, scale) = value.as_bigint_and_exponent();
-        if int.sign() == Sign::Minus {
+        if self.sign() < 0 {
             f.write_str("-")?;
         }
+        if let Some(Small { digits, scale }) = value.small() {
+            let (digits, unit) = (digits.unsigned_abs(), 10_u64.pow(scale.into()));
+            return match usize::from(scale) {
+                0 => write!(f, "{digits}"),
+                width => write!(f, "{}.{:0width$}", digits / unit, digits % unit),
+            };
+        }
+        let (int, scale) = value.to_big().as_bigint_and_exponent();
         let digits = int.abs().to_string();
         let Ok(scale) = usize::try_from(scale) else {
             f.write_str(&digits)?;

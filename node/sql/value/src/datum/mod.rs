@@ -8,6 +8,7 @@ mod binary;
 pub mod civil;
 pub mod datetime;
 mod decimal;
+mod finite;
 mod interval;
 pub mod json;
 mod record;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 
 pub use datetime::DateOrder;
 pub use decimal::{Decimal, overflow as numeric_overflow, pow10};
+pub use finite::FiniteDecimal;
 use foldhash::fast::RandomState;
 pub use interval::Interval;
 use jiff::tz::TimeZone;
@@ -64,7 +66,7 @@ pub enum Datum {
     /// `float4` and `float8`.
     Float(f64),
     /// `numeric`.
-    Decimal(Arc<Decimal>),
+    Decimal(Decimal),
     /// Every character string, and literals of unknown type.
     Text(Arc<str>),
     /// `bytea`.
@@ -192,7 +194,7 @@ impl Datum {
     /// A numeric value.
     #[must_use]
     pub fn decimal(value: Decimal) -> Self {
-        Self::Decimal(Arc::new(value))
+        Self::Decimal(value)
     }
 
     /// A JSON value.
@@ -236,7 +238,7 @@ impl Datum {
             + match self {
                 Self::Text(s) => s.len() + 16,
                 Self::Bytes(b) | Self::Enum(_, b) => b.len() + 16,
-                Self::Decimal(d) => 72 + d.memory(),
+                Self::Decimal(d) => d.memory(),
                 Self::Json(v) => v.memory(),
                 Self::Record(r) => 56 + r.values.iter().map(Self::memory).sum::<usize>(),
                 Self::Array(a) => 40 + a.items.iter().map(Self::memory).sum::<usize>(),
