@@ -1,8 +1,10 @@
 //! The simplification of conditions, and the conditions that follow from an OR.
 
 use crdb_sql_expr::{CmpOp, Env, EvalCtx, Expr};
-use crdb_value::Datum;
+use crdb_value::civil::DAY;
+use crdb_value::datetime::{TS_INFINITY, TS_NEG_INFINITY};
 use crdb_value::stack::maybe_grow;
+use crdb_value::{Datum, SqlType};
 
 use crate::logical::scalar::{may_fail, reads};
 use crate::logical::{ColumnId, ColumnIds, Node, Op, Query};
@@ -59,8 +61,32 @@ fn add_conjuncts(condition: Expr, out: &mut Vec<Expr>) {
             e => out.push(Expr::Not(Box::new(e))),
         },
         Expr::Or(..) if !condition.is_volatile() => add_disjunction(&condition, out),
-        other => out.push(other),
+        other => out.push(on_dates(&other).unwrap_or(other)),
     });
+}
+
+/// Turns the comparison of a date with a constant timestamp into one of dates, which needs no cast
+/// and can use the column's statistics.
+fn on_dates(condition: &Expr) -> Option<Expr> {
+    let Expr::Compare(op, a, b) = condition else { return None };
+    let (op, date, time) =
+        if let Expr::Const(_) = **a { (op.swapped(), b, a) } else { (*op, a, b) };
+    let (Expr::Cast { expr, from: SqlType::Date, to, .. }, Expr::Const(Datum::Timestamp(micros))) =
+        (&**date, &**time)
+    else {
+        return None;
+    };
+    let op = match op {
+        _ if to.ty != SqlType::Timestamp || [TS_INFINITY, TS_NEG_INFINITY].contains(micros) => {
+            return None;
+        }
+        _ if micros.rem_euclid(DAY) == 0 => op,
+        CmpOp::Lt | CmpOp::LtEq => CmpOp::LtEq,
+        CmpOp::Gt | CmpOp::GtEq => CmpOp::Gt,
+        CmpOp::Eq | CmpOp::NotEq => return None,
+    };
+    let day = Datum::Date(micros.div_euclid(DAY).try_into().ok()?);
+    Some(Expr::compare(op, (**expr).clone(), Expr::Const(day)))
 }
 
 fn add_disjunction(condition: &Expr, out: &mut Vec<Expr>) {
