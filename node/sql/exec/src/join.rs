@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use crdb_sql_expr::{EvalCtx, Expr, SlotRows, SlotValue, row_memory};
-use crdb_sql_plan::physical::{Join, JoinStrategy, KeyLookup, Plan, Scan};
+use crdb_sql_plan::physical::{Join, JoinStrategy, KeyLookup, Plan, Scan, SetKind};
 use crdb_sql_runtime::context::KeyValues;
 use crdb_sql_runtime::memory::HeldBytes;
 use crdb_value::{Datum, Result, Row, RowMap};
@@ -15,6 +15,7 @@ use super::batch::OutputBatch;
 use super::blocking::BlockingOp;
 use super::op::{BuildFn, Op, Operator};
 use super::probe::{pad_right, pass_limit_hint, probe};
+use super::setop::set_operation;
 use super::spilled_join::{SpilledJoin, table_memory};
 
 /// The operator for hash, lookup and nested loop joins.
@@ -33,6 +34,8 @@ pub(super) struct JoinOp<'p> {
     unread: std::vec::IntoIter<Row>,
     /// The number of left rows whose matches were looked up.
     looked_up: usize,
+    /// The number of their keys, counting each once per batch.
+    keys_read: usize,
     /// Left rows that were read but not joined yet.
     pending: std::vec::IntoIter<Row>,
     left_done: bool,
@@ -79,6 +82,7 @@ impl<'p> JoinOp<'p> {
             lookup,
             unread: Vec::new().into_iter(),
             looked_up: 0,
+            keys_read: 0,
             spilled: None,
             pending: Vec::new().into_iter(),
             left_done: false,
@@ -229,6 +233,22 @@ impl<'p> JoinOp<'p> {
         Ok(rows)
     }
 
+    /// Turns a lookup join into a hash join between two batches, if it has read too many keys.
+    async fn fall_back(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let is_between = self.lookup.is_some() && self.pending.len() == 0 && self.spilled.is_none();
+        let fallback = self.join.fallback.as_ref().filter(|it| self.keys_read >= it.after_keys);
+        let Some(fallback) = fallback.filter(|_| is_between && !self.left_done) else { return Ok(()) };
+        // The whole right side is not worth reading for a left side that has ended.
+        let mut unread = self.next_left_batch(ctx).await?;
+        unread.extend(&mut self.unread);
+        self.left_done = unread.is_empty();
+        let first = Op::new(BlockingOp::Rows(unread.into_iter()));
+        let rest = std::mem::replace(&mut self.left, Op::new(BlockingOp::Rows(Vec::new().into_iter())));
+        self.left = set_operation(SetKind::Union, true, first, rest);
+        (self.lookup, self.built, self.right) = (None, None, (self.build)(&fallback.right));
+        Ok(())
+    }
+
     /// Reads the next left batch, and looks up by key the right rows that may match it.
     async fn look_up(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         self.built = None;
@@ -248,7 +268,7 @@ impl<'p> JoinOp<'p> {
             (Some(Lookup::Slot(slot, keys)), _) => {
                 let mut set = SlotRows::default();
                 for key in &matches {
-                    set.push(super::apply::outer_row(key, keys));
+                    self.keys_read += usize::from(set.push(super::apply::outer_row(key, keys)));
                 }
                 // It follows those of the subqueries and of the lookups that this one is part of.
                 ctx.slots.resize_with(slots.max(*slot), || SlotValue::Value(Datum::Null));
@@ -277,6 +297,7 @@ impl<'p> JoinOp<'p> {
 #[async_trait]
 impl Operator for JoinOp<'_> {
     async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        self.fall_back(ctx).await?;
         let is_lookup = self.lookup.is_some();
         if self.spilled.is_none() && !self.left_done {
             if is_lookup && self.pending.len() == 0 {

@@ -229,6 +229,7 @@ fn side_by_side(left: Planned, right: Planned) -> Planned {
         condition: None,
         subquery_filter: None,
         strategy: JoinStrategy::Hash,
+        fallback: None,
         output: (0..left_width + right_width).collect(),
     };
     Planned::new(

@@ -3,6 +3,7 @@
 use crdb_sql_expr::Expr;
 use crdb_value::{Result, SqlError};
 
+use super::cost::BUFFER;
 use super::graph::{Inputs, Step};
 use super::optimizer::Optimizer;
 use super::order::RowOrder;
@@ -10,7 +11,11 @@ use super::planned::{Planned, position, positions};
 use super::search::{MatchSource, Method, Path, Search};
 use crate::logical::scalar::add_columns;
 use crate::logical::{self, ColumnId, ColumnSet};
-use crate::physical::{Join, JoinKind, JoinStrategy, MergeKey, Plan};
+use crate::physical::{HashFallback, Join, JoinKind, JoinStrategy, MergeKey, Plan};
+
+/// The share of a hash join's cost that lookups may spend before it takes over. It is below 1,
+/// because an estimate that is exceeded at all is usually exceeded by far.
+const FALLBACK_SHARE: f64 = 0.25;
 
 fn missing_plan_error() -> SqlError {
     SqlError::internal("a join order names a plan that does not exist")
@@ -24,6 +29,7 @@ struct Parts<'g> {
     keys: Vec<(&'g Expr, &'g Expr)>,
     rest: Vec<&'g Expr>,
     strategy: JoinStrategy,
+    fallback: Option<HashFallback>,
 }
 
 impl Parts<'_> {
@@ -124,6 +130,7 @@ impl Search<'_, '_, '_> {
             keys: Vec::new(),
             rest: Vec::new(),
             strategy: JoinStrategy::Hash,
+            fallback: None,
         };
         let (pushed, source) =
             variant.map_or((&[][..], None), |it| (it.conditions.as_slice(), Some(&it.source)));
@@ -146,6 +153,9 @@ impl Search<'_, '_, '_> {
             Some(MatchSource::Row(row)) => JoinStrategy::Apply(positions(&parts.left.layout, row)?),
             None => parts.merge_keys().map_or(JoinStrategy::Hash, JoinStrategy::Merge),
         };
+        if matches!(parts.strategy, JoinStrategy::Lookup { .. }) {
+            parts.fallback = self.fallback(next, &parts.right);
+        }
         if matches!((method, &parts.strategy), (Method::HashSwapped, JoinStrategy::Hash)) {
             parts.swap();
         }
@@ -158,6 +168,18 @@ impl Search<'_, '_, '_> {
         Self::assemble(self.optimizer, parts, input.join, live)
     }
 
+    /// Returns the alternative to looking up the rows of an input by `lookup`, if it has one.
+    fn fallback(&self, next: usize, lookup: &Planned) -> Option<HashFallback> {
+        let node = self.graph.inputs.get(next)?.node;
+        let whole = self.whole.get(next)?.as_ref()?;
+        let work = |it: &Planned| it.cost.work + it.rows * BUFFER;
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
+        let keys = (FALLBACK_SHARE * work(whole) / work(lookup)) as usize;
+        let after_keys = keys.max(self.optimizer.settings.limits.lookup_join_keys_min);
+        let whole = (node.has_statistics() && !node.has_locks()).then(|| whole.clone())?;
+        Some(HashFallback { after_keys, right: whole.select(&lookup.layout).ok()?.plan })
+    }
+
     /// Binds the expressions of a join to positions. `written` is its logical form, if any.
     fn assemble(
         optimizer: &mut Optimizer<'_>,
@@ -165,7 +187,7 @@ impl Search<'_, '_, '_> {
         written: Option<&logical::Join>,
         live: &ColumnSet,
     ) -> Result<Planned> {
-        let Parts { kind, left, right, keys, rest, strategy } = parts;
+        let Parts { kind, left, right, keys, rest, strategy, fallback } = parts;
         let (left_width, right_width) = (left.layout.len(), right.layout.len());
         let bind = |(l, r): (&Expr, &Expr)| {
             Ok((optimizer.bind(l, &left.layout)?, optimizer.bind(r, &right.layout)?))
@@ -201,6 +223,7 @@ impl Search<'_, '_, '_> {
             condition,
             subquery_filter,
             strategy,
+            fallback,
             output,
         };
         Ok(Planned { plan: Plan::Join(Box::new(join)), layout, order, rows, fraction, cost })

@@ -298,6 +298,13 @@ impl<'a> Explainer<'a> {
         };
         let right = Self { lookup_slot, ..self }.plan(&join.right, ParentWork::Nothing);
         let mut inputs = vec![self.plan(&join.left, ParentWork::Nothing), right];
+        let has_run = |plan: &&Plan| {
+            self.profile.is_some_and(|(it, _)| it.rows.contains_key(&plan.address()))
+        };
+        let fallback = join.fallback.as_ref().map(|it| &it.right).filter(has_run);
+        inputs.extend(fallback.map(|plan| {
+            Operator::new("switched to a hash join", vec![self.plan(plan, ParentWork::Nothing)])
+        }));
         let subqueries =
             join.subquery_filter.iter().flat_map(|(items, _)| items).filter_map(|it| it.plan());
         inputs.extend(subqueries.map(|plan| self.plan(plan, ParentWork::Nothing)));

@@ -90,8 +90,18 @@ pub struct Join {
     /// their results.
     pub subquery_filter: Option<(Vec<ApplyItem>, Expr)>,
     pub strategy: JoinStrategy,
+    pub fallback: Option<HashFallback>,
     /// The columns of a pair that are returned. A mark join appends its own.
     pub output: Vec<usize>,
+}
+
+/// The hash join that a lookup join becomes if it has far more keys than were estimated.
+#[derive(Clone, Debug)]
+pub struct HashFallback {
+    /// The number of keys after which it takes over.
+    pub after_keys: usize,
+    /// All rows of the right side, with the same columns.
+    pub right: Plan,
 }
 
 /// The algorithm of a join. Each returns the matches in the order of the left rows.

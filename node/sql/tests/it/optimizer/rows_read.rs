@@ -120,14 +120,14 @@ const QUERIES: &[(u64, &str)] = &[
     ),
 ];
 
-fn total_rows_read(lines: &[String]) -> u64 {
-    let total = lines.iter().find_map(|line| line.strip_prefix("total rows read: "));
+fn total(lines: &[String], of: &str) -> u64 {
+    let total = lines.iter().find_map(|line| line.strip_prefix(&format!("total {of}: ")));
     total.expect("a total").parse().unwrap()
 }
 
 fn rows_read_for(session: &mut Session, query: &str, value: &str) -> u64 {
     let result = block_on(run_params(session, &format!("EXPLAIN ANALYZE {query}"), &[Some(value)]));
-    total_rows_read(&row_texts(session, &result.unwrap()))
+    total(&row_texts(session, &result.unwrap()), "rows read")
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn queries_read_few_more_rows_than_they_need() {
     let mut failures = Vec::new();
     for (needed, query) in QUERIES {
         let lines = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
-        if !(1..=3 * needed).contains(&total_rows_read(&lines)) {
+        if !(1..=3 * needed).contains(&total(&lines, "rows read")) {
             failures.push(format!("{query}\n{}", lines.join("\n")));
         }
     }
@@ -197,5 +197,59 @@ fn subqueries_larger_than_the_memory_limit_are_answered() {
     {
         let query = format!("SELECT count(*) FROM generate_series(1990, 2004) n WHERE {condition}");
         assert_eq!(block_on(rows(&mut session, &query)), [count], "{query}");
+    }
+}
+
+#[test]
+fn a_lookup_join_with_far_more_keys_than_estimated_becomes_a_hash_join() {
+    let small = |_| Limits { lookup_join_keys_min: 1, lookup_join_rows: 50, ..Limits::default() };
+    let cluster = Cluster::with_changed_limits(1, 0, small).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE t (k int PRIMARY KEY, v int);
+         INSERT INTO t SELECT n, n FROM generate_series(1, 2000) n; ANALYZE t",
+    ));
+    // The planner cannot know the length of the series.
+    let keys = "generate_series(1, (SELECT 3000)) n";
+    for (query, count) in [
+        (format!("SELECT count(*), sum(v) FROM {keys} JOIN t ON k = n"), "2000 2001000"),
+        (format!("SELECT count(*), sum(v) FROM {keys} LEFT JOIN t ON k = n"), "3000 2001000"),
+        (
+            format!("SELECT count(*) FROM {keys} WHERE NOT EXISTS (SELECT FROM t WHERE k = n)"),
+            "1000",
+        ),
+    ] {
+        assert_eq!(block_on(rows(&mut session, &query)), [count], "{query}");
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        assert!(plan.iter().any(|it| it.ends_with("switched to a hash join")), "{plan:#?}");
+        assert!(total(&plan, "round trips") < 20, "{plan:#?}");
+    }
+}
+
+#[test]
+fn the_keys_of_a_join_share_their_round_trips() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, SCHEMA));
+    for (round_trips, query) in [
+        (1, "SELECT * FROM orders WHERE id = 7"),
+        (1, "SELECT id FROM orders ORDER BY created DESC, id DESC LIMIT 10"),
+        (2, "SELECT * FROM orders WHERE customer = 7"),
+        (
+            2,
+            "SELECT o.id, i.id FROM orders o JOIN items i ON i.order_id = o.id WHERE o.customer = 7",
+        ),
+        (
+            2,
+            "SELECT id, (SELECT count(*) FROM items WHERE order_id = o.id) FROM orders o WHERE customer = 7",
+        ),
+        (
+            2,
+            "SELECT id FROM orders o WHERE customer = 7 AND EXISTS (SELECT FROM items WHERE order_id = o.id)",
+        ),
+    ] {
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        assert_eq!(total(&plan, "round trips"), round_trips, "{plan:#?}");
     }
 }
