@@ -1,6 +1,5 @@
 //! Streaming aggregation, for input that is ordered by the grouping columns.
 
-use async_trait::async_trait;
 use crdb_sql_expr::program::Aggregation;
 use crdb_sql_expr::{AggCall, EvalCtx, Expr};
 use crdb_value::{Result, Row};
@@ -8,7 +7,7 @@ use crdb_value::{Result, Row};
 use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::group::{Aggregator, Group};
-use super::op::{Op, Operator};
+use super::op::{NextBatch, Op, Operator};
 
 /// The operator for GROUP BY and aggregates, if the rows of each group are adjacent.
 pub(super) struct AggregateOp<'p> {
@@ -49,41 +48,43 @@ impl<'p> AggregateOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for AggregateOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full() && !self.done {
-            let Some(row) = self.pending.next() else {
-                let wanted = if self.groups.is_empty() {
-                    usize::MAX
-                } else {
-                    ctx.rows_wanted.saturating_add(1)
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let mut out = OutputBatch::new(ctx);
+            while !out.is_full() && !self.done {
+                let Some(row) = self.pending.next() else {
+                    let wanted = if self.groups.is_empty() {
+                        usize::MAX
+                    } else {
+                        ctx.rows_wanted.saturating_add(1)
+                    };
+                    match self.input.next_wanting(ctx, wanted).await? {
+                        Some(rows) => {
+                            self.aggregator.states_column = self.input.states_column();
+                            self.pending = rows.into_iter();
+                        }
+                        None => {
+                            self.done = true;
+                            self.end_group(ctx, &mut out).await?;
+                        }
+                    }
+                    continue;
                 };
-                match self.input.next_wanting(ctx, wanted).await? {
-                    Some(rows) => {
-                        self.aggregator.states_column = self.input.states_column();
-                        self.pending = rows.into_iter();
-                    }
-                    None => {
-                        self.done = true;
-                        self.end_group(ctx, &mut out).await?;
-                    }
+                ctx.yield_budget.spend().await?;
+                if !self.is_in_current_group(&ctx.eval(), &row)? {
+                    self.end_group(ctx, &mut out).await?;
+                    let eval = ctx.eval();
+                    let key =
+                        self.groups.iter().map(|e| e.eval(&eval, &row)).collect::<Result<_>>()?;
+                    self.current = Some((key, self.aggregator.new_group()));
                 }
-                continue;
-            };
-            ctx.yield_budget.spend().await?;
-            if !self.is_in_current_group(&ctx.eval(), &row)? {
-                self.end_group(ctx, &mut out).await?;
-                let eval = ctx.eval();
-                let key = self.groups.iter().map(|e| e.eval(&eval, &row)).collect::<Result<_>>()?;
-                self.current = Some((key, self.aggregator.new_group()));
+                if let Some((_, group)) = &mut self.current {
+                    self.aggregator.add(ctx, group, &row).await?;
+                }
+                self.input.recycle(ctx, row);
             }
-            if let Some((_, group)) = &mut self.current {
-                self.aggregator.add(ctx, group, &row).await?;
-            }
-            self.input.recycle(ctx, row);
-        }
-        Ok((!out.rows.is_empty()).then_some(out.rows))
+            Ok((!out.rows.is_empty()).then_some(out.rows))
+        })
     }
 }

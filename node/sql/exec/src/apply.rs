@@ -1,7 +1,6 @@
 //! The apply operator: runs correlated subqueries and async functions once per input row, and
 //! appends their values to the row.
 
-use async_trait::async_trait;
 use crdb_sql_expr::{CmpOp, compare_rows};
 use crdb_sql_plan::physical::{ApplyItem, ApplyKind, ColumnDefault, SubqueryKind};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
@@ -9,7 +8,7 @@ use futures::FutureExt as _;
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::{BuildFn, Op, Operator};
+use super::op::{BuildFn, NextBatch, Op, Operator};
 
 /// The operator that appends the values of `items` to each input row.
 pub(super) struct ApplyOp<'p> {
@@ -28,28 +27,29 @@ impl<'p> ApplyOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for ApplyOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if self.pending.len() == 0 {
-            let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
-            self.pending = rows.into_iter();
-        }
-        if self.reserved == 0 {
-            self.reserved = self.pending.len().min(ctx.rows_wanted);
-            let sequences = self.items.iter().filter_map(ApplyItem::drawn_sequence);
-            ctx.reserve_values(sequences.collect(), self.reserved).await?;
-        }
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full()
-            && self.reserved > 0
-            && let Some(row) = self.pending.next()
-        {
-            self.reserved -= 1;
-            ctx.yield_budget.spend().await?;
-            out.push(apply(ctx, row, self.items, self.build).await?)?;
-        }
-        Ok(Some(out.rows))
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if self.pending.len() == 0 {
+                let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
+                self.pending = rows.into_iter();
+            }
+            if self.reserved == 0 {
+                self.reserved = self.pending.len().min(ctx.rows_wanted);
+                let sequences = self.items.iter().filter_map(ApplyItem::drawn_sequence);
+                ctx.reserve_values(sequences.collect(), self.reserved).await?;
+            }
+            let mut out = OutputBatch::new(ctx);
+            while !out.is_full()
+                && self.reserved > 0
+                && let Some(row) = self.pending.next()
+            {
+                self.reserved -= 1;
+                ctx.yield_budget.spend().await?;
+                out.push(apply(ctx, row, self.items, self.build).await?)?;
+            }
+            Ok(Some(out.rows))
+        })
     }
 
     fn set_limit_hint(&mut self, rows: u64) {

@@ -1,13 +1,12 @@
 //! Apply joins, whose right side refers to the left row and runs again for each one.
 
-use async_trait::async_trait;
 use crdb_sql_plan::physical::{Join, JoinKind};
 use crdb_value::{Result, Row};
 
 use super::ExecCtx;
 use super::apply::outer_row;
 use super::batch::OutputBatch;
-use super::op::{BuildFn, Op, Operator};
+use super::op::{BuildFn, NextBatch, Op, Operator};
 use super::peek::PeekableOp;
 use super::probe::{join_rows, pad_left, pass_limit_hint};
 
@@ -79,26 +78,27 @@ impl<'p> ApplyJoinOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for ApplyJoinOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full() {
-            let mut right = match self.running.take() {
-                Some(right) => right,
-                None => {
-                    let Some(left) = self.left.next(ctx).await? else { break };
-                    let (outer, op) =
-                        (outer_row(&left, self.columns), (self.build)(&self.join.right));
-                    RightSide { left, outer, op, has_matched: false, memory: 0 }
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let mut out = OutputBatch::new(ctx);
+            while !out.is_full() {
+                let mut right = match self.running.take() {
+                    Some(right) => right,
+                    None => {
+                        let Some(left) = self.left.next(ctx).await? else { break };
+                        let (outer, op) =
+                            (outer_row(&left, self.columns), (self.build)(&self.join.right));
+                        RightSide { left, outer, op, has_matched: false, memory: 0 }
+                    }
+                };
+                match self.join_batch(ctx, &mut right, &mut out).await? {
+                    true => ctx.release(right.memory),
+                    false => self.running = Some(right),
                 }
-            };
-            match self.join_batch(ctx, &mut right, &mut out).await? {
-                true => ctx.release(right.memory),
-                false => self.running = Some(right),
             }
-        }
-        Ok((!out.rows.is_empty()).then_some(out.rows))
+            Ok((!out.rows.is_empty()).then_some(out.rows))
+        })
     }
 
     fn set_limit_hint(&mut self, rows: u64) {

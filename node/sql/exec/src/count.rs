@@ -1,11 +1,10 @@
 //! `count(*)` pushed down to the ranges, which count their keys without returning rows.
 
-use async_trait::async_trait;
 use crdb_sql_plan::physical::Scan;
-use crdb_value::{Datum, Result, Row};
+use crdb_value::Datum;
 
 use super::ExecCtx;
-use super::op::Operator;
+use super::op::{NextBatch, Operator};
 use super::scan::ScanOp;
 
 /// The operator that counts the rows of a scan.
@@ -22,18 +21,19 @@ impl<'p> CountOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for CountOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if std::mem::replace(&mut self.done, true) {
-            return Ok(None);
-        }
-        let mut count = 0u64;
-        while let Some(more) = self.scan.count(ctx).await? {
-            ctx.yield_budget.spend().await?;
-            count = count.saturating_add(more);
-        }
-        let count = Datum::Int(i64::try_from(count).unwrap_or(i64::MAX));
-        Ok(Some(vec![vec![count; self.width]]))
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if std::mem::replace(&mut self.done, true) {
+                return Ok(None);
+            }
+            let mut count = 0u64;
+            while let Some(more) = self.scan.count(ctx).await? {
+                ctx.yield_budget.spend().await?;
+                count = count.saturating_add(more);
+            }
+            let count = Datum::Int(i64::try_from(count).unwrap_or(i64::MAX));
+            Ok(Some(vec![vec![count; self.width]]))
+        })
     }
 }

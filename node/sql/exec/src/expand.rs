@@ -1,12 +1,11 @@
 //! The operator that repeats each row once per grouping set.
 //! See [`crdb_sql_plan::physical::Plan::Expand`].
 
-use async_trait::async_trait;
-use crdb_value::{Datum, Result, Row};
+use crdb_value::{Datum, Row};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::{Op, Operator};
+use super::op::{NextBatch, Op, Operator};
 
 /// The operator for grouping sets.
 pub(super) struct ExpandOp<'p> {
@@ -28,39 +27,42 @@ impl<'p> ExpandOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for ExpandOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if self.pending.len() == 0 {
-            if self.has_ended {
-                return Ok(None);
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if self.pending.len() == 0 {
+                if self.has_ended {
+                    return Ok(None);
+                }
+                let rows = self.input.next(ctx).await?;
+                self.has_ended = rows.is_none();
+                let placeholder = (!self.has_rows).then(|| vec![Datum::Null; self.width]);
+                self.pending = rows.unwrap_or_else(|| Vec::from_iter(placeholder)).into_iter();
+                self.has_rows |= self.pending.len() > 0;
             }
-            let rows = self.input.next(ctx).await?;
-            self.has_ended = rows.is_none();
-            let placeholder = (!self.has_rows).then(|| vec![Datum::Null; self.width]);
-            self.pending = rows.unwrap_or_else(|| Vec::from_iter(placeholder)).into_iter();
-            self.has_rows |= self.pending.len() > 0;
-        }
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full()
-            && let Some(row) = self.pending.as_slice().first()
-        {
-            ctx.yield_budget.spend().await?;
-            let Some(set) = self.sets.get(self.next_set) else {
-                self.pending.next();
-                self.next_set = 0;
-                continue;
-            };
-            self.next_set += 1;
-            if self.has_ended && set.contains(&true) {
-                continue;
+            let mut out = OutputBatch::new(ctx);
+            while !out.is_full()
+                && let Some(row) = self.pending.as_slice().first()
+            {
+                ctx.yield_budget.spend().await?;
+                let Some(set) = self.sets.get(self.next_set) else {
+                    self.pending.next();
+                    self.next_set = 0;
+                    continue;
+                };
+                self.next_set += 1;
+                if self.has_ended && set.contains(&true) {
+                    continue;
+                }
+                let kept = set.iter().chain(std::iter::repeat(&true));
+                let values = row
+                    .iter()
+                    .zip(kept)
+                    .map(|(it, kept)| if *kept { it.clone() } else { Datum::Null });
+                let number = Datum::Int(i64::try_from(self.next_set).unwrap_or(i64::MAX));
+                out.push(values.chain([number, Datum::Bool(!self.has_ended)]).collect())?;
             }
-            let kept = set.iter().chain(std::iter::repeat(&true));
-            let values =
-                row.iter().zip(kept).map(|(it, kept)| if *kept { it.clone() } else { Datum::Null });
-            let number = Datum::Int(i64::try_from(self.next_set).unwrap_or(i64::MAX));
-            out.push(values.chain([number, Datum::Bool(!self.has_ended)]).collect())?;
-        }
-        Ok(Some(out.rows))
+            Ok(Some(out.rows))
+        })
     }
 }

@@ -3,7 +3,6 @@
 //! Once the table is full it takes no new groups. Their rows go to partitions, each of which is
 //! aggregated in the same way after the groups in memory have been returned.
 
-use async_trait::async_trait;
 use crdb_sql_expr::program::Aggregation;
 use crdb_sql_expr::{AggCall, Expr, row_memory};
 use crdb_sql_runtime::temp::{Entry, RunWriter};
@@ -12,7 +11,7 @@ use crdb_value::{Result, Row, RowMap, SqlError};
 use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::group::{Aggregator, Group};
-use super::op::{Op, Operator};
+use super::op::{NextBatch, Op, Operator};
 use super::spill::{KeyColumns, OrderedEntries, Partition, Partitioner};
 
 /// The operator for GROUP BY over input in any order. An output row has the group's key followed by
@@ -80,27 +79,28 @@ impl<'p> HashAggregateOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for HashAggregateOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if let Some(input) = self.input.take() {
-            self.read_input(ctx, input).await?;
-        }
-        if let Some(groups) = &mut self.in_memory {
-            let mut out = OutputBatch::new(ctx);
-            while !out.is_full() {
-                let Some(entry) = groups.next(ctx).await? else {
-                    self.in_memory = None;
-                    break;
-                };
-                out.push(entry.row)?;
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if let Some(input) = self.input.take() {
+                self.read_input(ctx, input).await?;
             }
-            return Ok(Some(out.rows));
-        }
-        if !self.partitions.is_empty() {
-            Box::pin(self.aggregate_partitions(ctx)).await?;
-        }
-        self.spilled.next_batch(ctx).await
+            if let Some(groups) = &mut self.in_memory {
+                let mut out = OutputBatch::new(ctx);
+                while !out.is_full() {
+                    let Some(entry) = groups.next(ctx).await? else {
+                        self.in_memory = None;
+                        break;
+                    };
+                    out.push(entry.row)?;
+                }
+                return Ok(Some(out.rows));
+            }
+            if !self.partitions.is_empty() {
+                Box::pin(self.aggregate_partitions(ctx)).await?;
+            }
+            self.spilled.next_batch(ctx).await
+        })
     }
 }
 

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use crdb_sql_expr::{EvalCtx, Expr, SlotRows, SlotValue, row_memory};
 use crdb_sql_plan::physical::{Join, JoinStrategy, KeyLookup, Plan, Scan, SetKind};
 use crdb_sql_runtime::context::KeyValues;
@@ -13,7 +12,7 @@ use crdb_value::{Datum, Result, Row, RowMap};
 use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::blocking::BlockingOp;
-use super::op::{BuildFn, Op, Operator};
+use super::op::{BuildFn, NextBatch, Op, Operator};
 use super::probe::{pad_right, pass_limit_hint, probe};
 use super::setop::set_operation;
 use super::spilled_join::{SpilledJoin, table_memory};
@@ -237,13 +236,16 @@ impl<'p> JoinOp<'p> {
     async fn fall_back(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let is_between = self.lookup.is_some() && self.pending.len() == 0 && self.spilled.is_none();
         let fallback = self.join.fallback.as_ref().filter(|it| self.keys_read >= it.after_keys);
-        let Some(fallback) = fallback.filter(|_| is_between && !self.left_done) else { return Ok(()) };
+        let Some(fallback) = fallback.filter(|_| is_between && !self.left_done) else {
+            return Ok(());
+        };
         // The whole right side is not worth reading for a left side that has ended.
         let mut unread = self.next_left_batch(ctx).await?;
         unread.extend(&mut self.unread);
         self.left_done = unread.is_empty();
         let first = Op::new(BlockingOp::Rows(unread.into_iter()));
-        let rest = std::mem::replace(&mut self.left, Op::new(BlockingOp::Rows(Vec::new().into_iter())));
+        let rest =
+            std::mem::replace(&mut self.left, Op::new(BlockingOp::Rows(Vec::new().into_iter())));
         self.left = set_operation(SetKind::Union, true, first, rest);
         (self.lookup, self.built, self.right) = (None, None, (self.build)(&fallback.right));
         Ok(())
@@ -294,58 +296,59 @@ impl<'p> JoinOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for JoinOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        self.fall_back(ctx).await?;
-        let is_lookup = self.lookup.is_some();
-        if self.spilled.is_none() && !self.left_done {
-            if is_lookup && self.pending.len() == 0 {
-                self.look_up(ctx).await?;
-            } else if self.built.is_none() {
-                self.narrow_virtual_right(ctx).await?;
-                self.read_right(ctx).await?;
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            self.fall_back(ctx).await?;
+            let is_lookup = self.lookup.is_some();
+            if self.spilled.is_none() && !self.left_done {
+                if is_lookup && self.pending.len() == 0 {
+                    self.look_up(ctx).await?;
+                } else if self.built.is_none() {
+                    self.narrow_virtual_right(ctx).await?;
+                    self.read_right(ctx).await?;
+                }
             }
-        }
-        if let Some(spilled) = &mut self.spilled {
-            let rows = spilled.next(ctx).await?;
-            if rows.is_none() {
-                (self.spilled, self.left_done) = (None, !is_lookup);
+            if let Some(spilled) = &mut self.spilled {
+                let rows = spilled.next(ctx).await?;
+                if rows.is_none() {
+                    (self.spilled, self.left_done) = (None, !is_lookup);
+                }
+                return Ok(Some(rows.unwrap_or_default()));
             }
-            return Ok(Some(rows.unwrap_or_default()));
-        }
-        let Some(built) = &mut self.built else { return Ok(None) };
-        if !is_lookup && !self.left_done && self.pending.len() == 0 {
-            let needs_left = !built.rows.is_empty() || self.join.kind.keeps_left();
-            match if needs_left { self.left.next(ctx).await? } else { None } {
-                Some(rows) => self.pending = rows.into_iter(),
-                None => self.left_done = true,
+            let Some(built) = &mut self.built else { return Ok(None) };
+            if !is_lookup && !self.left_done && self.pending.len() == 0 {
+                let needs_left = !built.rows.is_empty() || self.join.kind.keeps_left();
+                match if needs_left { self.left.next(ctx).await? } else { None } {
+                    Some(rows) => self.pending = rows.into_iter(),
+                    None => self.left_done = true,
+                }
             }
-        }
-        if self.left_done {
-            let rows = unmatched_right_rows(ctx, self.join, built).await?;
-            if rows.is_none() {
-                self.built = None;
+            if self.left_done {
+                let rows = unmatched_right_rows(ctx, self.join, built).await?;
+                if rows.is_none() {
+                    self.built = None;
+                }
+                return Ok(rows);
             }
-            return Ok(rows);
-        }
-        // One left batch may have very many matches, so stop when the output batch is full.
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full()
-            && let Some(left) = self.pending.next()
-        {
-            ctx.yield_budget.spend().await?;
-            // The positions of the right rows with equal keys, or `None` if there are no keys.
-            let equal = if self.join.keys.is_empty() {
-                None
-            } else {
-                let key = keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), &left)?;
-                Some(key.and_then(|key| built.table.get(&key)).map_or(&[][..], Vec::as_slice))
-            };
-            let right = (built.rows.as_slice(), equal, built.matched.as_mut_slice());
-            probe(ctx, self.join, right, left, &mut out, self.build).await?;
-        }
-        Ok(Some(out.rows))
+            // One left batch may have very many matches, so stop when the output batch is full.
+            let mut out = OutputBatch::new(ctx);
+            while !out.is_full()
+                && let Some(left) = self.pending.next()
+            {
+                ctx.yield_budget.spend().await?;
+                // The positions of the right rows with equal keys, or `None` if there are no keys.
+                let equal = if self.join.keys.is_empty() {
+                    None
+                } else {
+                    let key = keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), &left)?;
+                    Some(key.and_then(|key| built.table.get(&key)).map_or(&[][..], Vec::as_slice))
+                };
+                let right = (built.rows.as_slice(), equal, built.matched.as_mut_slice());
+                probe(ctx, self.join, right, left, &mut out, self.build).await?;
+            }
+            Ok(Some(out.rows))
+        })
     }
 
     fn set_limit_hint(&mut self, rows: u64) {

@@ -52,6 +52,5 @@ pub use pending_keys::DeferredChecks;
 pub use txn::{StatementTxn, commit};
 pub use write::{
     Problem, ProblemKind, Verifier, WriteOutcome, backfill_indexes, check_deferred,
-    commit_statement, fill_rows, run_write,
-    validate_rows,
+    commit_statement, fill_rows, run_write, validate_rows,
 };

@@ -3,7 +3,6 @@
 
 use std::cmp::Ordering;
 
-use async_trait::async_trait;
 use crdb_sql_expr::row_memory;
 use crdb_sql_plan::physical::{Join, MergeKey};
 use crdb_sql_runtime::memory::HeldBytes;
@@ -12,7 +11,7 @@ use crdb_value::{Datum, Result, Row, SqlError};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::{BuildFn, Operator};
+use super::op::{BuildFn, NextBatch, Operator};
 use super::peek::PeekableOp;
 use super::probe::{InnerRun, InnerScan, pad_left, pad_right, probe};
 
@@ -200,16 +199,17 @@ impl<'p> MergeOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for MergeOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full() {
-            ctx.yield_budget.spend().await?;
-            if !self.step(ctx, &mut out).await? {
-                return Ok((!out.rows.is_empty()).then_some(out.rows));
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let mut out = OutputBatch::new(ctx);
+            while !out.is_full() {
+                ctx.yield_budget.spend().await?;
+                if !self.step(ctx, &mut out).await? {
+                    return Ok((!out.rows.is_empty()).then_some(out.rows));
+                }
             }
-        }
-        Ok(Some(out.rows))
+            Ok(Some(out.rows))
+        })
     }
 }

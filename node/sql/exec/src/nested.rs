@@ -48,7 +48,8 @@ impl Nesting {
         let mut written = uses.iter().filter(|it| it.writes && is_in_use(it.table));
         if let Some(table) = written.find_map(|it| catalog?.table_by_id(it.table)) {
             let name = &table.name;
-            let what = format!("a nested write to table \"{name}\", which an enclosing statement uses");
+            let what =
+                format!("a nested write to table \"{name}\", which an enclosing statement uses");
             return Err(SqlError::unsupported(what).with_hint("Use separate statements."));
         }
         self.running.push(Arc::clone(uses));
@@ -82,7 +83,8 @@ impl ExecCtx<'_> {
         param_oids: Vec<u32>,
         params: &[Datum],
     ) -> Result<NestedPlan> {
-        let (depth, most) = (self.nesting.as_ref().map(|it| it.running.len()), self.limits.statement_depth);
+        let (depth, most) =
+            (self.nesting.as_ref().map(|it| it.running.len()), self.limits.statement_depth);
         if depth.ok_or_else(unsupported_here)? > most {
             let message = format!("statements can be nested at most {most} deep");
             return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, message));
@@ -115,7 +117,11 @@ impl ExecCtx<'_> {
     }
 
     /// Evaluates `crdb_internal.execute`. `operands` has the OID of a type before each parameter.
-    pub(super) async fn execute_as_json(&mut self, text: &str, operands: &[Datum]) -> Result<Datum> {
+    pub(super) async fn execute_as_json(
+        &mut self,
+        text: &str,
+        operands: &[Datum],
+    ) -> Result<Datum> {
         let param = |pair: &[Datum]| match pair {
             [Datum::Oid(oid), value] => Ok((*oid, value.clone())),
             _ => Err(SqlError::internal("a parameter of a nested statement has no type")),
@@ -126,7 +132,8 @@ impl ExecCtx<'_> {
         for row in rows {
             self.yield_budget.spend().await?;
             let members = columns.iter().zip(&row);
-            let members = members.map(|(it, value)| Ok((it.name.clone(), to_json(&self.eval(), value)?)));
+            let members =
+                members.map(|(it, value)| Ok((it.name.clone(), to_json(&self.eval(), value)?)));
             objects.push(Json::Object(members.collect::<Result<_>>()?));
         }
         let count = Json::Number(i64::try_from(count).unwrap_or(i64::MAX).into());

@@ -1,20 +1,25 @@
 //! The interface of all operators.
 
-use async_trait::async_trait;
 use crdb_sql_expr::program::Aggregation;
 use crdb_sql_plan::physical::Plan;
 use crdb_sql_runtime::context::KeyValues;
 use crdb_value::{Result, Row};
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 
 use super::ExecCtx;
 use super::scan::ScanOp;
 
+/// The future of an operator's next batch.
+///
+/// `async_trait` would give each method where clauses of its own. The compiler then proves anew for
+/// each that the statement's state is `Send`, which takes seconds.
+pub(super) type NextBatch<'a> = BoxFuture<'a, Result<Option<Vec<Row>>>>;
+
 /// An operator that produces batches of rows on demand.
-#[async_trait]
 pub(super) trait Operator: Send {
     /// Returns the next batch, which may be empty, or `None` at the end.
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>>;
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a>;
 
     /// Passes down the number of rows that a LIMIT needs, before the first batch.
     fn set_limit_hint(&mut self, _rows: u64) {}

@@ -1,12 +1,11 @@
 //! WITH RECURSIVE. Iterations run on demand, so a LIMIT above can end an infinite recursion.
 
-use async_trait::async_trait;
 use crdb_sql_expr::row_memory;
 use crdb_sql_plan::physical::Recursive;
 use crdb_value::{Result, Row, RowSet};
 
 use super::ExecCtx;
-use super::op::{BuildFn, Operator};
+use super::op::{BuildFn, NextBatch, Operator};
 
 pub(super) struct RecursiveOp<'p> {
     plan: &'p Recursive,
@@ -48,16 +47,17 @@ impl<'p> RecursiveOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for RecursiveOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if self.newest.as_ref().is_none_or(|rows| !rows.is_empty() && self.sent == rows.len()) {
-            self.iterate(ctx).await?;
-        }
-        let unsent =
-            self.newest.as_ref().and_then(|rows| rows.get(self.sent..)).unwrap_or_default();
-        let rows: Vec<Row> = unsent.iter().take(ctx.limits.batch_rows).cloned().collect();
-        self.sent += rows.len();
-        Ok((!rows.is_empty()).then_some(rows))
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if self.newest.as_ref().is_none_or(|rows| !rows.is_empty() && self.sent == rows.len()) {
+                self.iterate(ctx).await?;
+            }
+            let unsent =
+                self.newest.as_ref().and_then(|rows| rows.get(self.sent..)).unwrap_or_default();
+            let rows: Vec<Row> = unsent.iter().take(ctx.limits.batch_rows).cloned().collect();
+            self.sent += rows.len();
+            Ok((!rows.is_empty()).then_some(rows))
+        })
     }
 }

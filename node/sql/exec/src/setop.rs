@@ -1,13 +1,11 @@
 //! DISTINCT, UNION, INTERSECT and EXCEPT.
 
-use async_trait::async_trait;
 use crdb_sql_expr::Expr;
 use crdb_sql_plan::physical::SetKind;
-use crdb_value::{Result, Row};
 
 use super::ExecCtx;
 use super::hash_filter::{HashFilter, Keep};
-use super::op::{Op, Operator};
+use super::op::{NextBatch, Op, Operator};
 use super::spill::OrderedEntries;
 
 /// Builds the operator for a set operation.
@@ -36,16 +34,17 @@ struct UnionAllOp<'p> {
     right: Op<'p>,
 }
 
-#[async_trait]
 impl Operator for UnionAllOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if let Some(left) = &mut self.left
-            && let Some(rows) = left.next(ctx).await?
-        {
-            return Ok(Some(rows));
-        }
-        self.left = None;
-        self.right.next(ctx).await
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if let Some(left) = &mut self.left
+                && let Some(rows) = left.next(ctx).await?
+            {
+                return Ok(Some(rows));
+            }
+            self.left = None;
+            self.right.next(ctx).await
+        })
     }
 
     fn set_limit_hint(&mut self, rows: u64) {
@@ -68,28 +67,29 @@ impl<'p> HashFilterOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for HashFilterOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if let Some((input, filter)) = &mut self.filtering {
-            if let Some(mut right) = self.right.take() {
-                while let Some(rows) = right.next_unlimited(ctx).await? {
-                    for row in rows {
-                        filter.add_right(ctx, row).await?;
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if let Some((input, filter)) = &mut self.filtering {
+                if let Some(mut right) = self.right.take() {
+                    while let Some(rows) = right.next_unlimited(ctx).await? {
+                        for row in rows {
+                            filter.add_right(ctx, row).await?;
+                        }
                     }
                 }
-            }
-            if let Some(rows) = input.next(ctx).await? {
-                let mut out = Vec::with_capacity(rows.len());
-                for row in rows {
-                    out.extend(filter.offer(ctx, row).await?);
+                if let Some(rows) = input.next(ctx).await? {
+                    let mut out = Vec::with_capacity(rows.len());
+                    for row in rows {
+                        out.extend(filter.offer(ctx, row).await?);
+                    }
+                    return Ok(Some(out));
                 }
-                return Ok(Some(out));
             }
-        }
-        if let Some(filter) = self.filtering.take().map(|(_, filter)| filter) {
-            self.spilled = filter.finish(ctx).await?;
-        }
-        self.spilled.next_batch(ctx).await
+            if let Some(filter) = self.filtering.take().map(|(_, filter)| filter) {
+                self.spilled = filter.finish(ctx).await?;
+            }
+            self.spilled.next_batch(ctx).await
+        })
     }
 }

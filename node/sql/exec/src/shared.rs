@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use crdb_sql_expr::{Expr, row_memory};
 use crdb_sql_plan::physical::Plan;
 use crdb_sql_runtime::memory::HeldBytes;
 use crdb_sql_runtime::temp::{RunReader, RunWriter, StoredRows};
-use crdb_value::{Result, Row};
+use crdb_value::Result;
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::{BuildFn, Op, Operator};
+use super::op::{BuildFn, NextBatch, Op, Operator};
 
 /// The operator for one reference to a materialized WITH query.
 pub(super) struct SharedOp<'p> {
@@ -51,28 +50,29 @@ impl<'p> SharedOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for SharedOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if self.reading.is_none() {
-            let rows = self.rows(ctx).await?;
-            let spilled = rows.spilled.clone().into_reader();
-            self.reading = Some((rows, 0, spilled));
-        }
-        let Some((rows, sent, spilled)) = &mut self.reading else { return Ok(None) };
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full() {
-            ctx.yield_budget.spend().await?;
-            if let Some(row) = rows.in_memory.get(*sent) {
-                *sent += 1;
-                out.push(row.clone())?;
-            } else if let Some(entry) = spilled.next().await? {
-                out.push(entry.row)?;
-            } else {
-                break;
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if self.reading.is_none() {
+                let rows = self.rows(ctx).await?;
+                let spilled = rows.spilled.clone().into_reader();
+                self.reading = Some((rows, 0, spilled));
             }
-        }
-        Ok((!out.rows.is_empty()).then_some(out.rows))
+            let Some((rows, sent, spilled)) = &mut self.reading else { return Ok(None) };
+            let mut out = OutputBatch::new(ctx);
+            while !out.is_full() {
+                ctx.yield_budget.spend().await?;
+                if let Some(row) = rows.in_memory.get(*sent) {
+                    *sent += 1;
+                    out.push(row.clone())?;
+                } else if let Some(entry) = spilled.next().await? {
+                    out.push(entry.row)?;
+                } else {
+                    break;
+                }
+            }
+            Ok((!out.rows.is_empty()).then_some(out.rows))
+        })
     }
 }
 
@@ -83,13 +83,14 @@ pub(super) struct ScopeOp<'p> {
     pub(super) numbers: &'p [usize],
 }
 
-#[async_trait]
 impl Operator for ScopeOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        for number in std::mem::take(&mut self.numbers) {
-            ctx.shared.remove(number);
-        }
-        self.input.next(ctx).await
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            for number in std::mem::take(&mut self.numbers) {
+                ctx.shared.remove(number);
+            }
+            self.input.next(ctx).await
+        })
     }
 
     fn set_limit_hint(&mut self, rows: u64) {

@@ -2,13 +2,12 @@
 
 use std::cmp::Ordering;
 
-use async_trait::async_trait;
 use crdb_sql_expr::{EvalCtx, SortKey};
 use crdb_value::{Result, Row};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::{Op, Operator};
+use super::op::{NextBatch, Op, Operator};
 use super::peek::PeekableOp;
 use super::spill::{OrderedEntries, Sorter, compare_key};
 
@@ -68,17 +67,18 @@ impl<'p> SortOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for SortOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        loop {
-            if let Some(rows) = self.sorted.next_batch(ctx).await? {
-                return Ok(Some(rows));
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            loop {
+                if let Some(rows) = self.sorted.next_batch(ctx).await? {
+                    return Ok(Some(rows));
+                }
+                let Some(input) = self.input.take() else { return Ok(None) };
+                self.sorted = OrderedEntries::default();
+                self.sort_part(ctx, input).await?;
             }
-            let Some(input) = self.input.take() else { return Ok(None) };
-            self.sorted = OrderedEntries::default();
-            self.sort_part(ctx, input).await?;
-        }
+        })
     }
 
     fn set_limit_hint(&mut self, rows: u64) {
@@ -98,22 +98,24 @@ impl<'p> SortedMergeOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for SortedMergeOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let (mut out, [first, second]) = (OutputBatch::new(ctx), &mut self.inputs);
-        while !out.is_full() {
-            ctx.yield_budget.spend().await?;
-            let is_first = match (first.peek(ctx).await?, second.peek(ctx).await?) {
-                (Some(a), Some(b)) => compare(&ctx.eval(), self.keys, a, b)?.is_le(),
-                (a, _) => a.is_some(),
-            };
-            let Some(row) = (if is_first { first.rows.next() } else { second.rows.next() }) else {
-                break;
-            };
-            out.push(row)?;
-        }
-        Ok((!out.rows.is_empty()).then_some(out.rows))
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let (mut out, [first, second]) = (OutputBatch::new(ctx), &mut self.inputs);
+            while !out.is_full() {
+                ctx.yield_budget.spend().await?;
+                let is_first = match (first.peek(ctx).await?, second.peek(ctx).await?) {
+                    (Some(a), Some(b)) => compare(&ctx.eval(), self.keys, a, b)?.is_le(),
+                    (a, _) => a.is_some(),
+                };
+                let Some(row) = (if is_first { first.rows.next() } else { second.rows.next() })
+                else {
+                    break;
+                };
+                out.push(row)?;
+            }
+            Ok((!out.rows.is_empty()).then_some(out.rows))
+        })
     }
 
     fn set_limit_hint(&mut self, rows: u64) {

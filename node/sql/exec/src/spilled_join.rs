@@ -12,7 +12,6 @@
 //! The results are merged by the positions of their left rows. The unmatched right rows follow,
 //! merged by their own.
 
-use async_trait::async_trait;
 use crdb_sql_expr::row_memory;
 use crdb_sql_plan::physical::{Join, JoinKind};
 use crdb_sql_runtime::memory::HeldBytes;
@@ -21,7 +20,7 @@ use crdb_value::{Datum, Result, Row, RowMap, SqlError};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::{BuildFn, Op, Operator};
+use super::op::{BuildFn, NextBatch, Op, Operator};
 use super::probe::{InnerRun, InnerScan, join_rows, pad_left, pad_right};
 use super::spill::{KeyColumns, OrderedEntries, Partition, Partitioner};
 
@@ -111,36 +110,37 @@ impl<'p> SpilledJoin<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for SpilledJoin<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if let Some(unmatched) = &mut self.unmatched {
-            return unmatched.next_batch(ctx).await;
-        }
-        let (join, build, mut out) = (self.join, self.build, OutputBatch::new(ctx));
-        while !out.is_full() {
-            if let Some((scan, index)) = self.scan.take() {
-                let rest =
-                    scan.fill_batch(ctx, join, self.inner_run(index)?, &mut out, build).await?;
-                self.scan = rest.map(|scan| (scan, index));
-                continue;
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if let Some(unmatched) = &mut self.unmatched {
+                return unmatched.next_batch(ctx).await;
             }
-            match self.next_left(ctx).await? {
-                Some((row, None)) => out.push(row)?,
-                Some((row, Some(index))) => {
-                    self.scan = Some((self.inner_run(index)?.scan(row), index));
+            let (join, build, mut out) = (self.join, self.build, OutputBatch::new(ctx));
+            while !out.is_full() {
+                if let Some((scan, index)) = self.scan.take() {
+                    let rest =
+                        scan.fill_batch(ctx, join, self.inner_run(index)?, &mut out, build).await?;
+                    self.scan = rest.map(|scan| (scan, index));
+                    continue;
                 }
-                None => {
-                    let mut runs = std::mem::take(&mut self.unmatched_runs);
-                    for inner in std::mem::take(&mut self.inner_runs) {
-                        runs.push(inner.into_unmatched(ctx, join).await?);
+                match self.next_left(ctx).await? {
+                    Some((row, None)) => out.push(row)?,
+                    Some((row, Some(index))) => {
+                        self.scan = Some((self.inner_run(index)?.scan(row), index));
                     }
-                    self.unmatched = Some(OrderedEntries::by_position(ctx, runs).await?);
-                    break;
+                    None => {
+                        let mut runs = std::mem::take(&mut self.unmatched_runs);
+                        for inner in std::mem::take(&mut self.inner_runs) {
+                            runs.push(inner.into_unmatched(ctx, join).await?);
+                        }
+                        self.unmatched = Some(OrderedEntries::by_position(ctx, runs).await?);
+                        break;
+                    }
                 }
             }
-        }
-        Ok(Some(out.rows))
+            Ok(Some(out.rows))
+        })
     }
 }
 

@@ -1,6 +1,5 @@
 //! Set-returning functions, such as `generate_series` and `unnest`.
 
-use async_trait::async_trait;
 use crdb_sql_expr::func::{json, op, regexp_matches, regexp_split};
 use crdb_sql_expr::{EvalCtx, Expr, SrfKind};
 use crdb_sql_runtime::memory::HeldBytes;
@@ -8,7 +7,7 @@ use crdb_value::{Datum, Decimal, Json, Result, Row, SqlError, SqlState, SqlType}
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::{Op, Operator};
+use super::op::{NextBatch, Op, Operator};
 use super::peek::PeekableOp;
 
 /// The operator that expands each input row by the results of set-returning functions, side by
@@ -87,19 +86,20 @@ impl<'p> ProjectSetOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for ProjectSetOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full() {
-            ctx.yield_budget.spend().await?;
-            match self.expand(&ctx.eval())? {
-                Some(row) => out.push(row)?,
-                None if self.start_row(ctx).await? => {}
-                None => break,
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let mut out = OutputBatch::new(ctx);
+            while !out.is_full() {
+                ctx.yield_budget.spend().await?;
+                match self.expand(&ctx.eval())? {
+                    Some(row) => out.push(row)?,
+                    None if self.start_row(ctx).await? => {}
+                    None => break,
+                }
             }
-        }
-        Ok((!out.rows.is_empty()).then_some(out.rows))
+            Ok((!out.rows.is_empty()).then_some(out.rows))
+        })
     }
 }
 

@@ -1,12 +1,11 @@
 //! The small operators that process one batch at a time.
 
-use async_trait::async_trait;
 use crdb_sql_expr::Expr;
 use crdb_value::{Datum, Result, Row, SqlState};
 
 use super::ExecCtx;
 use super::batch::{OutputBatch, project, retain_matching, row_count};
-use super::op::{Op, Operator};
+use super::op::{NextBatch, Op, Operator};
 
 /// The operator for a VALUES list.
 pub(super) struct ValuesOp<'p> {
@@ -19,18 +18,19 @@ impl<'p> ValuesOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for ValuesOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full()
-            && let Some(exprs) = self.rows.next()
-        {
-            ctx.yield_budget.spend().await?;
-            let eval = ctx.eval();
-            out.push(exprs.iter().map(|e| e.eval(&eval, &[])).collect::<Result<_>>()?)?;
-        }
-        Ok((!out.rows.is_empty()).then_some(out.rows))
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let mut out = OutputBatch::new(ctx);
+            while !out.is_full()
+                && let Some(exprs) = self.rows.next()
+            {
+                ctx.yield_budget.spend().await?;
+                let eval = ctx.eval();
+                out.push(exprs.iter().map(|e| e.eval(&eval, &[])).collect::<Result<_>>()?)?;
+            }
+            Ok((!out.rows.is_empty()).then_some(out.rows))
+        })
     }
 }
 
@@ -40,12 +40,13 @@ pub(super) struct FilterOp<'p> {
     pub(super) predicate: &'p Expr,
 }
 
-#[async_trait]
 impl Operator for FilterOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
-        retain_matching(ctx, &mut rows, self.predicate).await?;
-        Ok(Some(rows))
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
+            retain_matching(ctx, &mut rows, self.predicate).await?;
+            Ok(Some(rows))
+        })
     }
 }
 
@@ -63,14 +64,15 @@ impl<'p> ProjectOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for ProjectOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if self.pending.len() == 0 {
-            let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
-            self.pending = rows.into_iter();
-        }
-        project(ctx, &mut self.pending, self.exprs).await.map(Some)
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if self.pending.len() == 0 {
+                let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
+                self.pending = rows.into_iter();
+            }
+            project(ctx, &mut self.pending, self.exprs).await.map(Some)
+        })
     }
 
     fn set_limit_hint(&mut self, rows: u64) {
@@ -90,15 +92,16 @@ impl<'p> OrdinalityOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for OrdinalityOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
-        for row in &mut rows {
-            row.push(Datum::Int(self.next));
-            self.next += 1;
-        }
-        Ok(Some(rows))
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
+            for row in &mut rows {
+                row.push(Datum::Int(self.next));
+                self.next += 1;
+            }
+            Ok(Some(rows))
+        })
     }
 }
 
@@ -117,34 +120,37 @@ impl<'p> LimitOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for LimitOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let (skip, pass) = match self.left {
-            Some(left) => left,
-            None => {
-                let skip = row_count(ctx, self.offset, SqlState::INVALID_OFFSET, "OFFSET")?;
-                let pass = row_count(ctx, self.limit, SqlState::INVALID_LIMIT, "LIMIT")?;
-                if let Some(pass) = pass {
-                    self.input.set_limit_hint(pass.saturating_add(skip.unwrap_or(0)));
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let (skip, pass) = match self.left {
+                Some(left) => left,
+                None => {
+                    let skip = row_count(ctx, self.offset, SqlState::INVALID_OFFSET, "OFFSET")?;
+                    let pass = row_count(ctx, self.limit, SqlState::INVALID_LIMIT, "LIMIT")?;
+                    if let Some(pass) = pass {
+                        self.input.set_limit_hint(pass.saturating_add(skip.unwrap_or(0)));
+                    }
+                    (skip.unwrap_or(0), pass.unwrap_or(u64::MAX))
                 }
-                (skip.unwrap_or(0), pass.unwrap_or(u64::MAX))
+            };
+            if pass == 0 {
+                self.left = Some((skip, 0));
+                return Ok(None);
             }
-        };
-        if pass == 0 {
-            self.left = Some((skip, 0));
-            return Ok(None);
-        }
-        let count = |rows: u64| usize::try_from(rows).unwrap_or(usize::MAX);
-        let wanted = count(pass).min(ctx.rows_wanted).saturating_add(count(skip));
-        let Some(mut rows) = self.input.next_wanting(ctx, wanted).await? else { return Ok(None) };
-        let have = u64::try_from(rows.len()).unwrap_or(u64::MAX);
-        let skipped = skip.min(have);
-        rows.drain(..count(skipped));
-        rows.truncate(count(pass));
-        let passed = u64::try_from(rows.len()).unwrap_or(u64::MAX);
-        self.left = Some((skip - skipped, pass - passed));
-        Ok(Some(rows))
+            let count = |rows: u64| usize::try_from(rows).unwrap_or(usize::MAX);
+            let wanted = count(pass).min(ctx.rows_wanted).saturating_add(count(skip));
+            let Some(mut rows) = self.input.next_wanting(ctx, wanted).await? else {
+                return Ok(None);
+            };
+            let have = u64::try_from(rows.len()).unwrap_or(u64::MAX);
+            let skipped = skip.min(have);
+            rows.drain(..count(skipped));
+            rows.truncate(count(pass));
+            let passed = u64::try_from(rows.len()).unwrap_or(u64::MAX);
+            self.left = Some((skip - skipped, pass - passed));
+            Ok(Some(rows))
+        })
     }
 }
 
@@ -161,22 +167,25 @@ impl<'p> DistinctOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for DistinctOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
-        let mut out = Vec::with_capacity(rows.len());
-        for row in rows {
-            ctx.yield_budget.spend().await?;
-            let key = match self.on {
-                None => row.clone(),
-                Some(on) => on.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?,
-            };
-            if self.last_key.as_ref() != Some(&key) {
-                self.last_key = Some(key);
-                out.push(row);
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
+            let mut out = Vec::with_capacity(rows.len());
+            for row in rows {
+                ctx.yield_budget.spend().await?;
+                let key = match self.on {
+                    None => row.clone(),
+                    Some(on) => {
+                        on.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?
+                    }
+                };
+                if self.last_key.as_ref() != Some(&key) {
+                    self.last_key = Some(key);
+                    out.push(row);
+                }
             }
-        }
-        Ok(Some(out))
+            Ok(Some(out))
+        })
     }
 }

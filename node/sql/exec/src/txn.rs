@@ -97,7 +97,10 @@ impl<'a> StatementTxn<'a> {
     /// Returns the view for a nested statement, if this one is a coroutine.
     pub(super) fn lend<'b>(&mut self) -> Option<StatementTxn<'b>> {
         let borrowed = self.as_borrowed()?.lend();
-        Some(StatementTxn { is_nested: true, ..StatementTxn::borrowed(borrowed, self.lock_timeout) })
+        Some(StatementTxn {
+            is_nested: true,
+            ..StatementTxn::borrowed(borrowed, self.lock_timeout)
+        })
     }
 
     /// Returns the borrowed transaction if the statement is a coroutine.

@@ -1,14 +1,12 @@
 //! The operators that read a virtual table, narrowed to the objects that the query can return.
 
-use async_trait::async_trait;
 use crdb_sql_catalog::VirtualDesc;
 use crdb_sql_plan::physical::KeyCondition;
 use crdb_sql_runtime::context::KeyValues;
-use crdb_value::{Result, Row};
 
 use super::ExecCtx;
 use super::blocking::BlockingOp;
-use super::op::Operator;
+use super::op::{NextBatch, Operator};
 use super::streaming::FilterOp;
 
 /// The operator for a virtual table.
@@ -24,15 +22,16 @@ impl<'p> VirtualOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for VirtualOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if let Some(rows) = &mut self.rows {
-            return rows.next(ctx).await;
-        }
-        let rows = ctx.info.tables.rows(ctx.info, self.table, &self.keys).await?;
-        self.rows = Some(BlockingOp::Rows(rows.into_iter()));
-        Ok(Some(Vec::new()))
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if let Some(rows) = &mut self.rows {
+                return rows.next(ctx).await;
+            }
+            let rows = ctx.info.tables.rows(ctx.info, self.table, &self.keys).await?;
+            self.rows = Some(BlockingOp::Rows(rows.into_iter()));
+            Ok(Some(Vec::new()))
+        })
     }
 
     fn narrow(&mut self, keys: KeyValues) {
@@ -53,15 +52,16 @@ impl<'p> VirtualFilterOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for VirtualFilterOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        for condition in std::mem::take(&mut self.conditions) {
-            if let Some(values) = condition.values(&ctx.eval()) {
-                self.narrow(KeyValues { column: condition.column, values });
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            for condition in std::mem::take(&mut self.conditions) {
+                if let Some(values) = condition.values(&ctx.eval()) {
+                    self.narrow(KeyValues { column: condition.column, values });
+                }
             }
-        }
-        self.filter.next(ctx).await
+            self.filter.next(ctx).await
+        })
     }
 
     fn narrow(&mut self, keys: KeyValues) {

@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use async_trait::async_trait;
 use crdb_keys::Key;
 use crdb_sql_catalog::encoding::encode_row_key;
 use crdb_sql_plan::physical::{LockTarget, LockWait};
@@ -14,7 +13,7 @@ use crdb_value::{Datum, Result, Retry, Row, SqlError};
 
 use super::ScanOp;
 use crate::ExecCtx;
-use crate::op::{Op, Operator};
+use crate::op::{NextBatch, Op, Operator};
 
 /// The operator for `Plan::Lock`.
 pub(crate) struct LockOp<'p> {
@@ -35,22 +34,27 @@ impl<'p> LockOp<'p> {
             positions: &it.positions,
             reader: ScanOp::new(&it.scan),
         };
-        Self { input, targets: targets.iter().map(locker).collect(), pending: Vec::new().into_iter() }
+        Self {
+            input,
+            targets: targets.iter().map(locker).collect(),
+            pending: Vec::new().into_iter(),
+        }
     }
 }
 
-#[async_trait]
 impl Operator for LockOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if self.pending.len() == 0 {
-            let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
-            self.pending = rows.into_iter();
-        }
-        let mut rows: Vec<Row> = self.pending.by_ref().take(ctx.rows_wanted).collect();
-        for target in &mut self.targets {
-            rows = target.lock(ctx, rows).await?;
-        }
-        Ok(Some(rows))
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            if self.pending.len() == 0 {
+                let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
+                self.pending = rows.into_iter();
+            }
+            let mut rows: Vec<Row> = self.pending.by_ref().take(ctx.rows_wanted).collect();
+            for target in &mut self.targets {
+                rows = target.lock(ctx, rows).await?;
+            }
+            Ok(Some(rows))
+        })
     }
 
     fn set_limit_hint(&mut self, rows: u64) {
@@ -68,7 +72,8 @@ impl TableLocker<'_> {
     /// Returns the table's row within an input row and its key, unless an outer join has left none.
     fn source_of(&self, row: &[Datum]) -> Option<(Key, Row)> {
         let value = |at: &Option<usize>| at.and_then(|at| row.get(at)).cloned().unwrap_or_default();
-        let (table, own) = (&self.reader.scan.table, Row::from_iter(self.positions.iter().map(value)));
+        let (table, own) =
+            (&self.reader.scan.table, Row::from_iter(self.positions.iter().map(value)));
         let is_absent = own.iter().all(Datum::is_null);
         (!is_absent).then(|| (encode_row_key(table, &own), own))
     }
@@ -106,7 +111,9 @@ impl TableLocker<'_> {
         let (reader, mut rows) = (&mut self.reader, HashMap::new());
         while !keys.is_empty() {
             let (chunk, rest) = keys.split_at(reader.lookups.next(ctx.limits).min(keys.len()));
-            let Some(pairs) = reader.get_pairs(ctx, chunk, reader.scan.lock).await? else { continue };
+            let Some(pairs) = reader.get_pairs(ctx, chunk, reader.scan.lock).await? else {
+                continue;
+            };
             keys = rest;
             for pair in pairs {
                 ctx.yield_budget.spend().await?;

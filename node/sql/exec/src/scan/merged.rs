@@ -62,7 +62,12 @@ impl MergedReader {
     }
 
     /// Returns up to `rows` keys, after at most one round trip.
-    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>, table: &TableDesc, rows: u64) -> Result<Vec<KeyValue>> {
+    pub(super) async fn next(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        table: &TableDesc,
+        rows: u64,
+    ) -> Result<Vec<KeyValue>> {
         let (mut pairs, reverse) = (Vec::new(), self.reverse);
         let Some(group) = self.groups.front_mut() else { return Ok(pairs) };
         let share = |total: u64| total.div_ceil(group.len().max(1) as u64);
@@ -74,7 +79,8 @@ impl MergedReader {
                 batch.scan(&span, most, bytes, reverse);
             }
             let budget = ctx.limits.memory_bytes;
-            let LookupResult::Found(mut reply) = ctx.txn.look_up(batch, None, table, budget).await?
+            let LookupResult::Found(mut reply) =
+                ctx.txn.look_up(batch, None, table, budget).await?
             else {
                 return Err(out_of_memory(budget));
             };

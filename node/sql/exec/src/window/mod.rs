@@ -10,7 +10,6 @@ mod function;
 mod partition;
 mod rank;
 
-use async_trait::async_trait;
 use crdb_sql_plan::physical::{Window, WindowFunction};
 use crdb_value::{Result, Row};
 
@@ -19,7 +18,7 @@ use self::partition::Partition;
 use self::rank::RankOp;
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::{Op, Operator};
+use super::op::{NextBatch, Op, Operator};
 
 /// Builds the operator that appends the value of a window function to each row.
 pub(super) fn operator<'p>(input: Op<'p>, window: &'p Window) -> Op<'p> {
@@ -72,26 +71,27 @@ impl WindowOp<'_> {
     }
 }
 
-#[async_trait]
 impl Operator for WindowOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full() {
-            let Some(evaluator) = &mut self.emitting else {
-                let Some(mut partition) = self.next_partition(ctx).await? else { break };
-                partition.finish(ctx).await?;
-                self.emitting = Some(Evaluator::new(ctx, self.window, partition)?);
-                continue;
-            };
-            ctx.yield_budget.spend().await?;
-            match evaluator.next_row(ctx).await? {
-                Some(row) => out.push(row)?,
-                None => {
-                    ctx.release(evaluator.reserved_bytes());
-                    self.emitting = None;
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let mut out = OutputBatch::new(ctx);
+            while !out.is_full() {
+                let Some(evaluator) = &mut self.emitting else {
+                    let Some(mut partition) = self.next_partition(ctx).await? else { break };
+                    partition.finish(ctx).await?;
+                    self.emitting = Some(Evaluator::new(ctx, self.window, partition)?);
+                    continue;
+                };
+                ctx.yield_budget.spend().await?;
+                match evaluator.next_row(ctx).await? {
+                    Some(row) => out.push(row)?,
+                    None => {
+                        ctx.release(evaluator.reserved_bytes());
+                        self.emitting = None;
+                    }
                 }
             }
-        }
-        Ok((!out.rows.is_empty()).then_some(out.rows))
+            Ok((!out.rows.is_empty()).then_some(out.rows))
+        })
     }
 }

@@ -1,11 +1,10 @@
 //! The window functions `row_number`, `rank` and `dense_rank`, over input in window order.
 
-use async_trait::async_trait;
 use crdb_sql_plan::physical::{Ranking, Window};
 use crdb_value::{Datum, Result, Row};
 
 use crate::ExecCtx;
-use crate::op::{Op, Operator};
+use crate::op::{NextBatch, Op, Operator};
 
 pub(super) struct RankOp<'p> {
     input: Op<'p>,
@@ -24,33 +23,35 @@ impl<'p> RankOp<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for RankOp<'_> {
-    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
-        for row in &mut rows {
-            ctx.yield_budget.spend().await?;
-            let keys: Row = self
-                .window
-                .keys
-                .iter()
-                .map(|it| it.expr.eval(&ctx.eval(), row))
-                .collect::<Result<_>>()?;
-            let partition = ..self.window.partitioning;
-            if self.last.as_ref().is_some_and(|last| last.get(partition) != keys.get(partition)) {
-                (self.rows, self.rank) = (0, 0);
-            }
-            self.rows += 1;
-            self.rank = match self.function {
-                Ranking::Rank | Ranking::DenseRank if self.last.as_ref() == Some(&keys) => {
-                    self.rank
+    fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
+        Box::pin(async move {
+            let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
+            for row in &mut rows {
+                ctx.yield_budget.spend().await?;
+                let keys: Row = self
+                    .window
+                    .keys
+                    .iter()
+                    .map(|it| it.expr.eval(&ctx.eval(), row))
+                    .collect::<Result<_>>()?;
+                let partition = ..self.window.partitioning;
+                if self.last.as_ref().is_some_and(|last| last.get(partition) != keys.get(partition))
+                {
+                    (self.rows, self.rank) = (0, 0);
                 }
-                Ranking::RowNumber | Ranking::Rank => self.rows,
-                Ranking::DenseRank => self.rank + 1,
-            };
-            self.last = Some(keys);
-            row.push(Datum::Int(self.rank));
-        }
-        Ok(Some(rows))
+                self.rows += 1;
+                self.rank = match self.function {
+                    Ranking::Rank | Ranking::DenseRank if self.last.as_ref() == Some(&keys) => {
+                        self.rank
+                    }
+                    Ranking::RowNumber | Ranking::Rank => self.rows,
+                    Ranking::DenseRank => self.rank + 1,
+                };
+                self.last = Some(keys);
+                row.push(Datum::Int(self.rank));
+            }
+            Ok(Some(rows))
+        })
     }
 }
