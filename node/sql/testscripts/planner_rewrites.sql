@@ -4,6 +4,10 @@ CREATE TABLE a (id int PRIMARY KEY, x int, y int)
 
 CREATE TABLE b (id int PRIMARY KEY, a int, z int)
 
+CREATE TABLE days (d date)
+
+INSERT INTO days VALUES ('-infinity'), ('1969-12-31'), ('1970-01-01'), ('1970-01-02'), ('infinity')
+
 -- WITH queries
 
 EXPLAIN (REWRITES) WITH w AS (SELECT id, x FROM a) SELECT x FROM w WHERE id = 1
@@ -35,6 +39,17 @@ EXPLAIN (REWRITES) SELECT x, z FROM a, LATERAL (SELECT z FROM b WHERE b.a = a.id
 EXPLAIN (REWRITES) SELECT n FROM a JOIN (SELECT a, count(*) AS n FROM b GROUP BY a) g ON g.a = a.id WHERE a.id = 1
 
 EXPLAIN (REWRITES) SELECT * FROM (SELECT x, rank() OVER (PARTITION BY x ORDER BY y) FROM a) w WHERE x = 1 AND rank = 1
+
+-- Row numbers become a limit, and a date is compared as a date.
+
+EXPLAIN (REWRITES) SELECT * FROM (SELECT x, row_number() OVER (ORDER BY id) n FROM a) w WHERE n BETWEEN 3 AND 4
+
+EXPLAIN (REWRITES) SELECT * FROM (VALUES (date '2020-01-01')) v (d) WHERE d < timestamp '2020-01-01 12:00'
+
+SELECT t, count(*) FILTER (WHERE d < t) AS below, (SELECT count(*) FROM days WHERE d < timestamp '1969-12-31 12:00') AS folded
+FROM days, (VALUES (timestamp '1969-12-31 12:00')) v (t) GROUP BY t
+
+SELECT d FROM days WHERE timestamp '1969-12-31 12:00' <= d AND d <= timestamp '1970-01-02' ORDER BY d
 
 -- Unused columns and joins
 

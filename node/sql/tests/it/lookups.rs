@@ -122,3 +122,15 @@ fn writes_by_key_change_each_row_once_and_never_read_all_at_a_time() {
         });
     }
 }
+
+#[test]
+fn the_spans_of_a_join_are_never_read_all_at_a_time() {
+    let create = &["CREATE TABLE t (k INT, p INT, n INT, v STRING, PRIMARY KEY (k, p))"];
+    with_table(false, create, async |session| {
+        let from = format!("FROM generate_series(1, {ROWS}) g");
+        let joined = format!("SELECT sum(length(v))::INT {from} JOIN t ON k = g");
+        assert_eq!(rows(session, &joined).await, [[Datum::Int(BYTES)]]);
+        let tested = format!("SELECT count(*) {from} WHERE EXISTS (SELECT FROM t WHERE k = g)");
+        assert_eq!(rows(session, &tested).await, [[Datum::Int(ROWS)]]);
+    });
+}

@@ -1,5 +1,5 @@
-//! A property test: random queries give the same rows with the optimizer, without it, and on
-//! PostgreSQL.
+//! A property test: random queries give the same rows with the optimizer, without it, with
+//! row locks, and on PostgreSQL.
 #![expect(clippy::print_stdout, reason = "a failed test shows its schema")]
 
 use std::io::{BufRead as _, BufReader};
@@ -84,6 +84,7 @@ fn check(seed: u64, postgres: Option<&Postgres>) {
     block_on(rows(&mut off, &format!("{settings}; SET enable_optimizer = off")));
     let queries: Vec<_> = (0..QUERIES_PER_SCHEMA).map(|_| generator.query()).collect();
     let mut postgres = postgres.map(|it| postgres_results(it, &common, &queries).into_iter());
+    let lock = generator.pick(&["FOR UPDATE", "FOR SHARE NOWAIT", "FOR SHARE SKIP LOCKED"]);
     for query in &queries {
         let (optimized, as_written) = (result(&mut on, query), result(&mut off, query));
         let expected =
@@ -93,6 +94,12 @@ fn check(seed: u64, postgres: Option<&Postgres>) {
             assert_eq!(optimized, expected, "with the optimizer");
             assert_eq!(as_written, expected, "without the optimizer");
             optimized.unwrap();
+        }
+        let locking = (format!("{} {lock}", query.0), query.1);
+        let locked = result(&mut on, &locking);
+        if locked != expected && !locked.as_ref().is_err_and(|it| it.contains("not allowed")) {
+            println!("CRDB_SEED={seed}\n{settings};\n{};\n{};", schema.join(";\n"), locking.0);
+            assert_eq!(locked, expected, "with locks");
         }
     }
 }

@@ -152,6 +152,7 @@ impl Generator {
             4 => {
                 items[3] = format!("rank() OVER (PARTITION BY {} ORDER BY {})", items[0], items[1])
             }
+            8 => items[3] = format!("row_number() OVER (ORDER BY {})", items[..3].join(", ")),
             5..8 => {
                 let all = [own.as_slice(), outer].concat();
                 (items[2], items[3]) = (self.scalar(0, &all), self.scalar(depth, &all));
