@@ -199,7 +199,12 @@ impl Decimal {
             return Ok(sum);
         }
         match (self, other) {
-            (Self::Finite(a), Self::Finite(b)) => Self::checked(&*a.to_big() + &*b.to_big()),
+            (Self::Finite(a), Self::Finite(b)) => {
+                // The library shortens the scale of a zero.
+                let (a, b) = (&*a.to_big(), &*b.to_big());
+                let scale = a.fractional_digit_count().max(b.fractional_digit_count());
+                Self::checked((a + b).with_scale(scale))
+            }
             (Self::NaN, _) | (_, Self::NaN) => Ok(Self::NaN),
             (Self::Finite(_), x) | (x, Self::Finite(_)) => Ok(x.clone()),
             (a, b) if a.sign() == b.sign() => Ok(a.clone()),

@@ -212,6 +212,7 @@ mod tests {
                 );
             }
             for [b, big_b] in &samples {
+                assert_eq!(a.add(b).unwrap().scale(), a.scale().max(b.scale()), "{a} and {b}");
                 for op in [Decimal::add, Decimal::sub, Decimal::mul] {
                     assert_eq!(shown(op(a, b)), shown(op(big_a, big_b)), "{a} and {b}");
                 }
