@@ -8,9 +8,9 @@ use crdb_keys::NodeId;
 use crdb_keys::hlc::Clock;
 use crdb_settings::Dialect;
 use crdb_sql_catalog::limits::Limits;
-use crdb_sql_catalog::role::{ROOT_ROLE, RoleId};
-use crdb_sql_catalog::{CatalogData, Identity, NO_ROLE, Rights, SearchPath};
-use crdb_value::{FormatSettings, Result};
+use crdb_sql_catalog::role::{ROOT_ROLE, RoleId, undefined_role};
+use crdb_sql_catalog::{CatalogData, Identity, NO_ROLE, Need, Rights, SearchPath, denied};
+use crdb_value::{FormatSettings, Result, SqlError, SqlState};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -140,6 +140,36 @@ impl Env {
     /// Returns the rights of the current user at a catalog version.
     pub fn rights_at(&self, catalog: &Arc<CatalogData>) -> Rights {
         self.identity.at(catalog, &self.user).rights(catalog, self.role())
+    }
+
+    /// Fails unless the session's user may take on a role.
+    pub fn check_role(&self, catalog: &Arc<CatalogData>, role: &str) -> Result<()> {
+        let identity = self.identity.at(catalog, &self.user);
+        if role == NO_ROLE || identity.rights(catalog, role).role().is_ok() {
+            return Ok(());
+        }
+        if catalog.roles.find(role).is_none() {
+            let message = undefined_role(role).message.clone();
+            return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
+        }
+        Err(denied(format!("permission denied to set role \"{role}\"")))
+    }
+
+    /// Fails unless the session's user may give a variable this value. A call of `set_config` must
+    /// check at once, because the rest of its statement reads the value.
+    pub(crate) fn check_assignment(&self, name: &str, value: &str) -> Result<()> {
+        let Some(catalog) = self.rights.catalog() else { return Ok(()) };
+        match name {
+            "role" => self.check_role(catalog, value),
+            "database" => {
+                let missing = || {
+                    let message = format!("database \"{value}\" does not exist");
+                    SqlError::new(SqlState::INVALID_CATALOG_NAME, message)
+                };
+                self.rights.check(&[Need::connect(catalog.database(value).ok_or_else(missing)?.id)])
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the environment for an expression that runs as the owner of its table. Its calls of

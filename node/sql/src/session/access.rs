@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crdb_auth::Verifier;
-use crdb_sql_catalog::role::{ROOT_ROLE, undefined_role};
-use crdb_sql_catalog::{CatalogData, NO_ROLE, denied};
+use crdb_sql_catalog::CatalogData;
+use crdb_sql_catalog::role::ROOT_ROLE;
 use crdb_sql_plan::analyze::{Params, statement_needs};
 use crdb_sql_schema::{AccessNotice, RoleChange};
 use crdb_sqlfront::ast;
@@ -59,21 +59,6 @@ impl Session {
     pub(super) async fn authorize(&mut self, statement: &Statement) -> Result<()> {
         self.refresh_rights().await?;
         statement_needs(statement).map_or(Ok(()), |needs| self.info.env.rights.check(&needs))
-    }
-
-    /// Fails unless the session's user may take on a role.
-    pub(super) fn check_role(&self, catalog: &Arc<CatalogData>, role: &str) -> Result<()> {
-        let env = &self.info.env;
-        if role == NO_ROLE
-            || env.identity.at(catalog, &env.user).rights(catalog, role).role().is_ok()
-        {
-            return Ok(());
-        }
-        if catalog.roles.find(role).is_none() {
-            let message = undefined_role(role).message.clone();
-            return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
-        }
-        Err(denied(format!("permission denied to set role \"{role}\"")))
     }
 
     /// Fails unless SET SESSION AUTHORIZATION names the user who has logged in.

@@ -54,7 +54,7 @@ impl Session {
     }
 
     async fn admit(&self, snapshot: &Snapshot, database: u64) -> Result<()> {
-        self.check_role(&snapshot.data(), self.info.env.role())?;
+        self.info.env.check_role(&snapshot.data(), self.info.env.role())?;
         self.info.env.rights.check(&[Need::connect(database)])?;
         Box::pin(self.check_connection_limit(snapshot)).await
     }
@@ -111,7 +111,7 @@ impl Session {
             }
             // As in PostgreSQL, a role that the user has lost does not lock it out.
             if name == "role"
-                && let Err(error) = self.check_role(&snapshot.data(), value)
+                && let Err(error) = self.info.env.check_role(&snapshot.data(), value)
             {
                 let notice = Notice::new(error.message.clone());
                 self.pending_notices.push(Notice { severity: Severity::Warning, ..notice });

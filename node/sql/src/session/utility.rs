@@ -253,7 +253,7 @@ impl Session {
         }
         if name == "role" {
             let snapshot = self.info.pin_catalog().await?;
-            self.check_role(&snapshot.data(), value)?;
+            self.info.env.check_role(&snapshot.data(), value)?;
         }
         self.set_variable(name, value)
     }

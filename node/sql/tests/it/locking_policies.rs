@@ -3,7 +3,7 @@
 use futures::FutureExt as _;
 
 use crate::access::{cluster, must};
-use crate::harness::{interleave, rows};
+use crate::harness::{block_on, interleave, rows, run};
 
 #[test]
 fn skip_locked_returns_the_rows_that_the_policy_allows() {
@@ -64,4 +64,23 @@ fn a_limit_bounds_the_locks_behind_a_barrier() {
     must(&mut root, "INSERT INTO t VALUES (2); CREATE VIEW v WITH (security_barrier) AS TABLE t");
     let take = "BEGIN; SELECT k FROM v LIMIT 1 FOR UPDATE SKIP LOCKED";
     assert_eq!([must(&mut root, take), must(&mut cluster.session(1), take)], [["1"], ["2"]]);
+}
+
+#[test]
+fn a_policy_never_reads_a_role_that_the_user_may_not_take_on() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE ROLE boss; CREATE TABLE q (id INT PRIMARY KEY); INSERT INTO q VALUES (1);
+         GRANT ALL ON q TO bob; ALTER TABLE q ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY p ON q USING (current_setting('role') = 'boss')",
+    );
+    for is_local in [true, false] {
+        let delete = format!(
+            "DELETE FROM q WHERE (SELECT set_config('role', 'boss', {is_local})) IS NOT NULL"
+        );
+        let error = block_on(run(&mut cluster.login(1, "bob", ""), &delete)).unwrap_err();
+        assert_eq!(error.code.as_str(), "42501");
+        assert_eq!(must(&mut root, "TABLE q"), ["1"]);
+    }
 }

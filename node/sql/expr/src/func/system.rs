@@ -131,6 +131,7 @@ fn set_config(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         Some(value) => Some(ctx.env.vars.check(&name, value)?),
         None => None,
     };
+    value.iter().try_for_each(|value| ctx.env.check_assignment(&name, value))?;
     let shown = text(value.as_deref().unwrap_or_default());
     let local = local.as_bool() == Some(true);
     ctx.env.changes.lock().push(VarChange { name, value, local });
