@@ -30,6 +30,12 @@ a> DELETE FROM jobs j WHERE NOT EXISTS (SELECT FROM queues q WHERE q.id = j.queu
 b> SELECT id FROM jobs ORDER BY id FOR UPDATE SKIP LOCKED
 a> ROLLBACK
 
+-- A subquery that becomes a join with a further condition.
+a> BEGIN
+a> UPDATE jobs j SET x = x WHERE priority > (SELECT avg(priority) FROM jobs WHERE queue = j.queue)
+b> SELECT id FROM jobs ORDER BY id FOR UPDATE SKIP LOCKED
+a> ROLLBACK
+
 -- An UPDATE with ORDER BY and LIMIT, and an index union with a further condition.
 a> BEGIN
 a> UPDATE jobs SET state = 'last' ORDER BY priority DESC LIMIT 1

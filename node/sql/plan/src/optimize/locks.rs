@@ -34,7 +34,7 @@ struct ExcessLocks {
 }
 
 impl ExcessLocks {
-    /// `is_keyed` tells whether the plan reads only the matches of a join's keys.
+    /// `is_keyed` tells whether the plan reads only rows that its join returns.
     fn visit(&mut self, plan: &Plan, dropped: Dropped, is_keyed: bool) {
         let read_ahead = dropped.max(if self.has_limit { Dropped::Some } else { Dropped::None });
         let (input, dropped) = match plan {
@@ -64,14 +64,18 @@ impl ExcessLocks {
             matches!(plan, Plan::Scan(scan)
                 if scan.is_full() && KeyLookup::new(scan, join.keys.iter().map(side)).is_some())
         };
+        let has_only_keys = join.condition.is_none() && join.subquery_filter.is_none();
+        let is_exact = dropped == Dropped::None && has_only_keys;
         let keeps_left = join.kind.keeps_left() && join.kind != JoinKind::Anti;
         let of_left = if keeps_left { dropped } else { dropped.max(Dropped::Some) };
         let is_keyed = !join.kind.keeps_left() && is_narrowed(&join.left, |(left, _)| left);
-        self.visit(&join.left, of_left, is_keyed);
-        let is_keyed =
-            matches!(join.strategy, JoinStrategy::Lookup { .. } | JoinStrategy::Apply(_))
-                || !join.kind.keeps_right() && is_narrowed(&join.right, |(_, right)| right);
-        self.visit(&join.right, dropped.max(Dropped::Some), is_keyed);
+        self.visit(&join.left, of_left, is_exact && is_keyed);
+        let is_keyed = match &join.strategy {
+            JoinStrategy::Lookup { keys, .. } => keys.len() == join.keys.len(),
+            JoinStrategy::Apply(_) => true,
+            _ => !join.kind.keeps_right() && is_narrowed(&join.right, |(_, right)| right),
+        };
+        self.visit(&join.right, dropped.max(Dropped::Some), is_exact && is_keyed);
     }
 }
 
