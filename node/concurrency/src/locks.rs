@@ -216,10 +216,15 @@ impl Locks {
         wakers.into_values().for_each(Waker::wake);
     }
 
-    /// See [`LockTable::is_locked`].
+    /// See [`LockTable::holder`].
     #[must_use]
-    pub fn is_locked(&self, key: &[u8], strength: LockStrength, txn: Option<&Bytes>) -> bool {
-        self.state.lock().table.is_locked(key, strength, txn)
+    pub fn holder(
+        &self,
+        key: &[u8],
+        strength: LockStrength,
+        txn: Option<&Bytes>,
+    ) -> Option<TxnMeta> {
+        self.state.lock().table.holder(key, strength, txn)
     }
 
     /// See [`LockTable::list`].

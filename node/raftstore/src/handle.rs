@@ -37,6 +37,7 @@ use crate::limits::Limits;
 use crate::load_sample::{LoadSample, LoadSampler};
 use crate::observed_timestamps::ObservedTimestamps;
 use crate::pinned::PinnedRanges;
+use crate::skipped_locks::LiveHolders;
 use crate::status::{LeaseView, RangeStatus, StoreCounts};
 
 /// A replica's view of the raft leadership of its range.
@@ -72,6 +73,7 @@ pub(crate) struct ReplicaHandle {
     newest_version: Mutex<Timestamp>,
     /// The lower limit for the observed timestamps of readers.
     pub(crate) observed_timestamps: ObservedTimestamps,
+    pub(crate) live_holders: LiveHolders,
     /// The closed timestamp and the GC threshold.
     pub(crate) closed_timestamps: ClosedTimestamps,
     pub(crate) fence: FenceCell,
@@ -107,6 +109,7 @@ impl ReplicaHandle {
             writes: Arc::default(),
             newest_version: Mutex::default(),
             observed_timestamps: ObservedTimestamps::default(),
+            live_holders: LiveHolders::default(),
             closed_timestamps: ClosedTimestamps::default(),
             fence: FenceCell::default(),
             health: ReplicaHealth::default(),

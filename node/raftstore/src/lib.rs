@@ -80,6 +80,7 @@ mod recount;
 mod recovery;
 mod replica;
 mod settings;
+mod skipped_locks;
 mod snapshot;
 mod snapshot_work;
 mod status;

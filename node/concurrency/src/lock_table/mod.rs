@@ -425,16 +425,22 @@ impl LockTable {
         unblocked
     }
 
-    /// Whether a transaction other than `txn` holds a lock on `key` that conflicts with `strength`.
-    /// Used by SKIP LOCKED reads.
+    /// Returns a transaction other than `txn` whose lock on `key` conflicts with `strength`. Used
+    /// by SKIP LOCKED reads.
     #[must_use]
-    pub fn is_locked(&self, key: &[u8], strength: LockStrength, txn: Option<&Bytes>) -> bool {
+    pub fn holder(
+        &self,
+        key: &[u8],
+        strength: LockStrength,
+        txn: Option<&Bytes>,
+    ) -> Option<TxnMeta> {
         let wanted = match strength {
-            LockStrength::LockNone => return false,
+            LockStrength::LockNone => return None,
             LockStrength::LockShared => LockUse::Shared,
             LockStrength::LockExclusive => LockUse::Exclusive,
         };
-        self.keys.get(key).is_some_and(|state| state.is_held_by_other(txn, wanted))
+        let (key, state) = self.keys.get_key_value(key)?;
+        state.held_by_other(key, txn, wanted).map(|it| it.holder)
     }
 
     /// Lists up to `max` locks in `span`, with their waiters.

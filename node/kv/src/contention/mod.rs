@@ -13,6 +13,7 @@
 //!                │                                     │              release its locks
 //!                │                                     ├ stale STAGING ─▶ recover, then as above
 //!                │                                     └ alive ─────▶ keep waiting
+//!                ├ CheckHolders ──▶ those that SKIP LOCKED would skip are pushed once
 //!                ├ other waits ───▶ until woken
 //!                └ Done ──────────▶ the response. After a NOWAIT read's lock conflict the holder
 //!                                   is pushed once, and if it is finalized or its coordinator is
@@ -37,13 +38,15 @@ mod metrics;
 mod push;
 
 use std::future::poll_fn;
+use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use crdb_proto::kv::{self, BatchRequest, BatchResponse};
+use crdb_keys::Key;
+use crdb_proto::kv::{self, BatchRequest, BatchResponse, TxnMeta};
 use crdb_raftstore::{Evaluation, LockWait, Mono, Progress, StoreHandle};
 use crdb_storage::Engine;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either, join_all, select};
 
 pub use self::host::EvalHost;
 pub use self::metrics::{ContentionCounts, ContentionMetrics, PushOutcome, WAIT_BUCKETS_MS};
@@ -51,11 +54,14 @@ pub use self::push::{ADVISORY_LOCKS, Waiter};
 
 /// The interval at which a request that waits for a lease is polled again, even if not woken.
 const LEASE_RECHECK: Duration = Duration::from_millis(100);
+/// The time that a SKIP LOCKED read waits for the push of a holder.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The next action of [`drive`] after a poll.
 enum DriveStep {
     Done(Box<BatchResponse>),
     Pause(BoxFuture<'static, ()>),
+    Check(Vec<(Key, TxnMeta)>),
     Fail(Box<kv::Error>),
 }
 
@@ -74,7 +80,7 @@ struct LockWaitState<'a> {
     push: Option<BoxFuture<'a, kv::Error>>,
     deadline: Option<BoxFuture<'static, ()>>,
     waiting: Option<WaitGuard<'a>>,
-    /// The number of finalized holders that a NOWAIT request has cleaned up.
+    /// The number of finalized holders that a NOWAIT or SKIP LOCKED request has cleaned up.
     ended: usize,
 }
 
@@ -130,6 +136,9 @@ pub async fn drive<E: Engine>(
                         let push = waits.push(*wait);
                         return push.as_mut().poll(cx).map(|e| DriveStep::Fail(Box::new(e)));
                     }
+                    Progress::CheckHolders(holders) => {
+                        return Poll::Ready(DriveStep::Check(holders));
+                    }
                     Progress::Done(response) => return Poll::Ready(DriveStep::Done(response)),
                 }
             }
@@ -138,6 +147,7 @@ pub async fn drive<E: Engine>(
         match next {
             DriveStep::Done(response) if !waits.has_ended(&response).await => return *response,
             DriveStep::Done(_) => evaluation.restart(host.mono()),
+            DriveStep::Check(holders) => Box::pin(waits.check(evaluation, holders)).await,
             DriveStep::Pause(pause) => pause.await,
             DriveStep::Fail(error) => {
                 return BatchResponse { error: Some(*error), ..BatchResponse::default() };
@@ -173,9 +183,31 @@ impl<'a> LockWaitState<'a> {
         {
             return false;
         }
-        let ended = Box::pin(push::has_ended(self.host, self.waiter, conflict, self.ended)).await;
+        let Some(holder) = &conflict.holder else { return false };
+        let lock = (&conflict.key, holder);
+        let ended = Box::pin(push::has_ended(self.host, self.waiter, lock, self.ended)).await;
         self.ended += usize::from(ended);
         ended
+    }
+
+    /// Removes the locks of those `holders` that are finalized or have expired. One whose record
+    /// cannot be reached in time counts as alive.
+    async fn check<E: Engine>(
+        &mut self,
+        evaluation: &mut Evaluation<E>,
+        holders: Vec<(Key, TxnMeta)>,
+    ) {
+        let Self { host, waiter, ended, .. } = *self;
+        let push = async |(key, holder): &(Key, TxnMeta)| {
+            let pushed = pin!(push::has_ended(host, waiter, (key, holder), ended));
+            matches!(select(pushed, host.sleep(CHECK_TIMEOUT)).await, Either::Left((true, _)))
+        };
+        let has_ended = join_all(holders.iter().map(push)).await;
+        let has_changed = has_ended.contains(&true);
+        self.ended += usize::from(has_changed);
+        let is_last = !has_changed || self.ended >= host.limits().nowait_cleanups;
+        let alive = holders.into_iter().zip(has_ended).filter(|(_, has_ended)| !has_ended);
+        evaluation.finish_check(alive.map(|((_, holder), _)| holder.id), is_last, host.mono());
     }
 
     /// Returns the timer for the evaluation's lock timeout, if it has one.

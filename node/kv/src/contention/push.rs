@@ -122,18 +122,15 @@ async fn query_and_push(
     Ok(None)
 }
 
-/// Checks whether the holder in a NOWAIT conflict is finalized or has expired, and if so removes
-/// its lock. Never aborts a live transaction, whatever the priorities.
+/// Checks whether the holder of a lock that is not waited for is finalized or has expired, and if
+/// so removes the lock. Never aborts a live transaction, whatever the priorities.
 pub(super) async fn has_ended(
     host: &dyn EvalHost,
     waiter: &Waiter,
-    conflict: &kv::LockConflict,
+    (key, holder): (&Bytes, &TxnMeta),
     repeats: usize,
 ) -> bool {
-    let Some(holder) = conflict.holder.clone().filter(|holder| !holder.anchor.is_empty()) else {
-        return false;
-    };
-    let Some(sender) = host.sender() else { return false };
+    let Some(sender) = host.sender().filter(|_| !holder.anchor.is_empty()) else { return false };
     let pusher = TxnMeta { priority: TxnPriority::PriorityLow.into(), ..TxnMeta::default() };
     let push = PushTxnRequest {
         pushee: Some(holder.clone()),
@@ -143,7 +140,7 @@ pub(super) async fn has_ended(
     };
     // Resolving an intent also releases an unreplicated lock.
     let strength = kv::LockStrength::LockExclusive;
-    let wait = LockWait { key: conflict.key.clone(), holder, replicated: true, strength };
+    let wait = LockWait { key: key.clone(), holder: holder.clone(), replicated: true, strength };
     match push_once(host, &*sender, waiter, &wait, push, repeats).await {
         Ok(ended) => ended,
         Err(error) => {

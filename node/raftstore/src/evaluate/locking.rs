@@ -3,6 +3,7 @@
 use std::task::Waker;
 use std::time::Duration;
 
+use bytes::Bytes;
 use crdb_concurrency::{LatchGuard, LockGuard, LockRequest, Sequenced};
 use crdb_keys::{Access, Key, Span};
 use crdb_proto::kv::{BatchHeader, TxnMeta, WaitPolicy};
@@ -46,6 +47,16 @@ impl<E: Engine> Evaluation<E> {
         }
         self.stage = EvalStage::Unlocked(latch);
         Progress::Yield(YieldPoint::AfterLocks)
+    }
+
+    /// Answers [`Progress::CheckHolders`] with the ids of those that still hold their locks. After
+    /// the last check, the request skips any locked row.
+    pub fn finish_check(&mut self, alive: impl Iterator<Item = Bytes>, is_last: bool, now: Mono) {
+        if let Some(replica) = &self.replica {
+            replica.live_holders.add(alive, now);
+        }
+        self.checks_holders = !is_last;
+        self.restart(now);
     }
 
     /// Whether the request writes for a transaction that has already ended. Reads skip this check.

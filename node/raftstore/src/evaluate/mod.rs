@@ -90,6 +90,7 @@ use crate::gc;
 use crate::guards::{EvalGuards, LockChanges, ProposalGuards};
 use crate::handle::{ReplicaHandle, StoreHandle};
 use crate::proposal::{Effect, Proposal};
+use crate::skipped_locks::Suspects;
 
 enum EvalStage<E: Engine> {
     Start,
@@ -146,6 +147,8 @@ pub struct Evaluation<E: Engine> {
     lock_guard: Option<LockGuard>,
     /// The key whose lock the request waits for, and the deadline of that wait.
     lock_deadline: Option<(Key, Mono)>,
+    /// Whether the request may still return [`Progress::CheckHolders`].
+    checks_holders: bool,
     stage: EvalStage<E>,
 }
 
@@ -181,6 +184,7 @@ impl<E: Engine> Evaluation<E> {
             lease_deadline,
             lock_guard: None,
             lock_deadline: None,
+            checks_holders: !writes,
             stage: EvalStage::Start,
         }
     }
@@ -404,7 +408,14 @@ impl<E: Engine> Evaluation<E> {
                 Err(error) => self.storage_failure(&error),
             };
         }
-        match self.evaluate(&replica, &guards, &chosen, snapshot) {
+        let suspects = Suspects::new(&replica.live_holders, now);
+        let evaluated = self.evaluate(&replica, &guards, &chosen, snapshot, &suspects);
+        let suspects = suspects.into_holders();
+        match evaluated {
+            Ok(_) if !suspects.is_empty() && self.checks_holders => {
+                self.stage = EvalStage::Start;
+                Progress::CheckHolders(suspects)
+            }
             Ok(evaluated) => self.accept_evaluated(&replica, guards, chosen, evaluated, now, waker),
             Err(EvalError::Kv(error)) => {
                 let changes = classify::lock_changes_after(&error, &self.request);

@@ -1,7 +1,8 @@
 //! The results of polling an evaluation, which tell its driver what to do next.
 
 use crdb_concurrency::LockWait;
-use crdb_proto::kv::BatchResponse;
+use crdb_keys::Key;
+use crdb_proto::kv::{BatchResponse, TxnMeta};
 
 use crate::proposal::Proposal;
 
@@ -32,6 +33,9 @@ pub enum Progress {
     /// Another transaction holds a lock. The waker is woken when it is released. Poll again by
     /// [`lock_deadline`](crate::Evaluation::lock_deadline) at the latest.
     WaitLock(Box<LockWait>),
+    /// A SKIP LOCKED read would skip these keys, whose holders may be dead. It has had no effect.
+    /// Push them, call [`finish_check`](crate::Evaluation::finish_check), and poll again.
+    CheckHolders(Vec<(Key, TxnMeta)>),
     /// The replica is the leader but has no valid lease. The waker is woken when that may have
     /// changed.
     WaitLease,

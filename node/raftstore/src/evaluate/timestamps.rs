@@ -15,6 +15,7 @@ use super::{ChosenTimestamps, EvalStage, Evaluation, Progress, YieldPoint};
 use crate::config::{Mono, PlantedBug};
 use crate::guards::EvalGuards;
 use crate::handle::ReplicaHandle;
+use crate::skipped_locks::Suspects;
 
 impl<E: Engine> Evaluation<E> {
     /// The timestamp of the reads, if the sender names one.
@@ -108,13 +109,14 @@ impl<E: Engine> Evaluation<E> {
         Progress::Yield(YieldPoint::AfterLeaseCheck)
     }
 
-    /// Evaluates the request on `snapshot`.
+    /// Evaluates the request on `snapshot`. `suspects` gets the holders of the rows that it skips.
     pub(super) fn evaluate(
         &self,
         replica: &ReplicaHandle,
         guards: &EvalGuards,
         chosen: &ChosenTimestamps,
         snapshot: &E::Snapshot,
+        suspects: &Suspects<'_>,
     ) -> Result<Evaluated, EvalError> {
         self.record_commit_timestamps(replica);
         let own = self.txn().and_then(|txn| ReaderId::new(&txn.id));
@@ -124,12 +126,17 @@ impl<E: Engine> Evaluation<E> {
             let unread = replica.reads.lock().floor_of_key(key, own);
             lowest.max(unread).prev()
         };
-        let own_id = self.txn().map(|txn| &txn.id);
-        let skip =
-            |key: &[u8], strength: LockStrength| replica.locks.is_locked(key, strength, own_id);
+        let (own_id, now) = (self.txn().map(|txn| &txn.id), self.store.shared.clock.now());
+        let skip = |key: &[u8], strength: LockStrength| {
+            replica
+                .locks
+                .holder(key, strength, own_id)
+                .map(|it| suspects.note(key, &it, now))
+                .is_some()
+        };
         let args = EvalArgs {
             at: BatchTimestamps { read: chosen.read, write: chosen.write },
-            now: self.store.shared.clock.now(),
+            now,
             // Read after the engine snapshot was taken, so it covers all versions that the snapshot
             // lacks.
             gc_threshold: replica.closed_timestamps.threshold(),
@@ -137,6 +144,7 @@ impl<E: Engine> Evaluation<E> {
             floor: &floor,
             certain_above: self.certain_above(replica, chosen),
             skip: &skip,
+            skipped_intent: &|key, holder| suspects.note(key, holder, now),
             committed: &|txn_id| replica.locks.committed_at(txn_id),
             interpreter: self.store.scan_interpreter(),
             limits: self.store.shared.config.storage,

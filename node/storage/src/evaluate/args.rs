@@ -41,6 +41,8 @@ pub struct EvalArgs<'a> {
     /// Whether another transaction holds an unreplicated lock on a key that conflicts with the
     /// given strength. Called for the rows of SKIP LOCKED reads.
     pub skip: &'a dyn Fn(&[u8], kv::LockStrength) -> bool,
+    /// Called with the key and the holder of each intent that a SKIP LOCKED read omits.
+    pub skipped_intent: &'a dyn Fn(&[u8], &kv::TxnMeta),
     /// Returns a transaction's commit timestamp, if it is known to have committed. Non-locking
     /// reads treat its intents as versions at that timestamp and need not wait for their
     /// resolution.
@@ -63,6 +65,7 @@ impl EvalArgs<'_> {
             floor: &|_| Timestamp::ZERO,
             certain_above: Timestamp::MAX,
             skip: &|_, _| false,
+            skipped_intent: &|_, _| {},
             committed: &|_| None,
             interpreter: None,
             limits: Limits::default(),

@@ -110,6 +110,8 @@ impl<'a, R: Reader> Evaluation<'a, R> {
                 Some(Overlay::Foreign(holder)) => {
                     if lock.is_none() || !self.is_skip_locked() {
                         self.record_conflict(key, holder);
+                    } else {
+                        (self.args.skipped_intent)(key, &holder);
                     }
                     return Ok(None);
                 }
@@ -449,6 +451,9 @@ impl<'a> ScanState<'a> {
         }
         self.keys_left -= 1;
         if nothing || self.lock.is_some_and(|strength| evaluation.skips_locked(key, strength)) {
+            if let MergedEntry::Foreign(holder) = entry {
+                (evaluation.args.skipped_intent)(key, holder);
+            }
             self.response.own_intents += own;
             return ControlFlow::Continue(());
         }

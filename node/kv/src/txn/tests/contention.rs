@@ -187,3 +187,26 @@ async fn try_commit_does_not_push_but_commit_removes_an_expired_holder() {
     assert_eq!(txn.commit().await.unwrap().kind, CommitKind::OnePhase);
     assert_eq!(sender.contention().pushes(PushOutcome::Aborted), 1);
 }
+
+#[tokio::test]
+async fn skip_locked_skips_a_live_holder_and_removes_an_expired_one() {
+    let skip = ReadOptions { wait_policy: WaitPolicy::WaitSkip, ..ReadOptions::default() };
+    for has_intent in [false, true] {
+        let (wall, _, client) = cluster();
+        let mut writer = client.begin(TxnOptions::default());
+        writer.put(key("a"), "1".into()).unwrap();
+        writer.commit().await.unwrap();
+        let mut holder = begin_with_lock(&client, "a").await;
+        if has_intent {
+            holder.put(key("a"), "2".into()).unwrap();
+            holder.flush().await.unwrap();
+        }
+        for expected in [None, Some("1")] {
+            let mut worker = client.begin(TxnOptions::default());
+            let found = worker.read(vec![lock("a")], skip).await.unwrap().remove(0);
+            assert_eq!(text(found).as_deref(), expected, "with an intent: {has_intent}");
+            // No worker sends the holder's heartbeats, so it expires.
+            wall.advance(Duration::from_secs(6));
+        }
+    }
+}

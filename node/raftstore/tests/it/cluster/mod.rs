@@ -542,6 +542,13 @@ impl Cluster {
                     self.lock_waits.insert(id, *wait);
                     return;
                 }
+                Progress::CheckHolders(holders) => {
+                    call.evaluation.finish_check(
+                        holders.into_iter().map(|(_, it)| it.id),
+                        true,
+                        now,
+                    );
+                }
                 Progress::WaitLatch | Progress::WaitLease | Progress::WaitProposal => return,
             }
         }

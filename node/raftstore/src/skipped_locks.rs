@@ -1,0 +1,64 @@
+//! The choice of the lock holders that a SKIP LOCKED read has checked before it skips their rows.
+//!
+//! Only a push removes the locks of a transaction whose gateway has died. A queue whose workers
+//! never wait would otherwise skip its rows for ever.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use crdb_keys::{Key, Timestamp};
+use crdb_proto::kv::TxnMeta;
+use crdb_storage::evaluate::EXPIRES_AFTER;
+use parking_lot::Mutex;
+
+use crate::config::Mono;
+
+/// The time for which a holder that was found alive is not pushed again.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of holders that one request pushes at a time.
+const HOLDERS_MAX: usize = 32;
+
+/// The holders of a range's locks that were found alive, with the time of their next check.
+#[derive(Debug, Default)]
+pub(crate) struct LiveHolders(Mutex<BTreeMap<Bytes, Mono>>);
+
+impl LiveHolders {
+    pub(crate) fn add(&self, ids: impl Iterator<Item = Bytes>, now: Mono) {
+        let mut holders = self.0.lock();
+        holders.retain(|_, due| *due > now);
+        holders.extend(ids.map(|id| (id, now.after(RECHECK_INTERVAL))));
+    }
+}
+
+/// The holders that one evaluation has skipped, and that may be dead.
+pub(crate) struct Suspects<'a> {
+    live: &'a LiveHolders,
+    mono: Mono,
+    found: RefCell<Vec<(Key, TxnMeta)>>,
+}
+
+impl<'a> Suspects<'a> {
+    pub(crate) fn new(live: &'a LiveHolders, mono: Mono) -> Self {
+        Self { live, mono, found: RefCell::default() }
+    }
+
+    /// Records the holder of a skipped key, if it is old enough to have expired.
+    pub(crate) fn note(&self, key: &[u8], holder: &TxnMeta, now: Timestamp) {
+        let mut found = self.found.borrow_mut();
+        let began = holder.min_timestamp.map(Timestamp::from).unwrap_or_default();
+        let age = Duration::from_nanos(now.wall_nanos.saturating_sub(began.wall_nanos));
+        if age >= EXPIRES_AFTER
+            && found.len() < HOLDERS_MAX
+            && found.iter().all(|(_, known)| known.id != holder.id)
+            && self.live.0.lock().get(&holder.id).is_none_or(|due| *due <= self.mono)
+        {
+            found.push((Key::copy_from_slice(key), holder.clone()));
+        }
+    }
+
+    pub(crate) fn into_holders(self) -> Vec<(Key, TxnMeta)> {
+        self.found.into_inner()
+    }
+}
