@@ -55,6 +55,8 @@ struct Cleanup {
     unanswered: bool,
     /// The span whose intents are resolved first, and the guard to drop afterwards.
     tracked: Option<(Span, oneshot::Sender<()>)>,
+    /// The guard to drop once all locks and intents are gone.
+    reported: Option<oneshot::Sender<()>>,
 }
 
 impl Txn {
@@ -63,6 +65,12 @@ impl Txn {
     /// transaction or that call is dropped, `pending` can wait instead.
     pub fn track_release(&mut self, span: Span, pending: &PendingReleases) {
         self.tracked = Some(Box::new((span, pending.clone())));
+    }
+
+    /// Lets `pending` wait for the release of all locks and intents. The commit or rollback does
+    /// not wait for it.
+    pub fn report_release(&mut self, pending: &PendingReleases) {
+        self.reported = Some(pending.clone());
     }
 
     /// Queues the cleanup, or runs it inline if the queue does not accept it.
@@ -96,6 +104,7 @@ impl Txn {
             keep_record: self.lost && commit.is_none(),
             unanswered: self.unanswered,
             tracked: self.tracked.as_deref().map(|(span, pending)| (span.clone(), pending.begin())),
+            reported: self.reported.as_ref().map(PendingReleases::begin),
         })
     }
 
@@ -221,6 +230,7 @@ impl Cleanup {
         if self.commit.is_some() {
             release().await?;
         }
+        self.reported = None;
         if self.recorded && !self.keep_record && !sender.has_lost.load(Ordering::Relaxed) {
             ended.remove_record(sender, resolved).await?;
         }

@@ -87,6 +87,8 @@ pub struct Txn {
     pub(super) state: TxnState,
     /// The arguments of [`Txn::track_release`].
     pub(super) tracked: Option<Box<(Span, PendingReleases)>>,
+    /// The argument of [`Txn::report_release`].
+    pub(super) reported: Option<PendingReleases>,
     /// Protects the versions that the transaction may read from garbage collection.
     open_read: Option<OpenRead>,
 }
@@ -147,6 +149,7 @@ impl Txn {
             exact: false,
             state: TxnState::Active,
             tracked: None,
+            reported: None,
             open_read: Some(
                 client.open_read(options.as_of.map_or(now, |as_of| now.min(as_of.timestamp))),
             ),

@@ -1,4 +1,4 @@
-//! Waiting until ended transactions have released the intents that serve as locks.
+//! Waiting until ended transactions have released their locks and intents.
 
 use std::sync::Arc;
 
@@ -16,7 +16,9 @@ impl PendingReleases {
     /// Adds a release, which is pending until the returned guard is dropped.
     pub(super) fn begin(&self) -> oneshot::Sender<()> {
         let (guard, ended) = oneshot::channel();
-        self.0.lock().push(ended.shared());
+        let mut pending = self.0.lock();
+        pending.retain(|ended| ended.clone().now_or_never().is_none());
+        pending.push(ended.shared());
         guard
     }
 

@@ -136,6 +136,9 @@ crdb_settings::limits! {
         pub liveness_wait: Duration = Duration::from_secs(10), min Duration::ZERO;
         /// The interval between checks of the liveness record during `liveness_wait`.
         pub liveness_poll_interval: Duration = Duration::from_millis(50), min Duration::from_millis(1);
+        /// The time that NOWAIT and SKIP LOCKED wait for the session's ended transactions to
+        /// release their locks. An unavailable range can delay that for much longer.
+        pub release_wait: Duration = Duration::from_secs(2), min Duration::from_secs(2);
         /// The number of automatic retries after conflicts before a statement fails with 40001.
         pub retries: u32 = 10, min 0;
         /// The number of conflicts after which an autocommit write locks everything that it reads.

@@ -101,6 +101,8 @@ pub struct Session {
     /// The destination of the statement statistics, unless the session is internal.
     stats: Option<Arc<StatsScope>>,
     write_flag: WriteFlag,
+    /// The locks that its ended transactions are still releasing.
+    releases: crdb_kv::PendingReleases,
     /// The variables from which the fields below were last derived.
     applied: Vars,
     /// The session settings that plans depend on.
@@ -178,6 +180,7 @@ impl Session {
             registration,
             stats: None,
             write_flag: WriteFlag::default(),
+            releases: crdb_kv::PendingReleases::default(),
             applied: Vars::default(),
             plan_settings: Arc::default(),
             statement_timeout: 0,

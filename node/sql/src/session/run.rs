@@ -1,5 +1,6 @@
 //! Running planned statements, in autocommit mode or within an open transaction.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use crdb_kv::AsOf;
@@ -10,6 +11,7 @@ use crdb_sql_runtime::catalog_cache::Snapshot;
 use crdb_sql_schema::DeadlockCheck;
 use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 use futures::FutureExt as _;
+use futures::future::select;
 
 use super::plan_run::{PlanResult, PlanRun};
 use super::prepare::text_of;
@@ -43,6 +45,7 @@ impl Session {
             drop(snapshot);
             let mut kv = self.info.node.txns.begin(modes.options(true));
             pin.bind(&mut kv);
+            kv.report_release(&self.releases);
             self.info.effects.locks.bind(&mut kv);
             kv.set_lock_timeout(self.write_lock_timeout());
             self.registration
@@ -139,6 +142,7 @@ impl Session {
             (open.modes.read_only, open.modes.isolation == Isolation::ReadCommitted);
         let kv = open.txn(&client);
         kv.begin_statement();
+        kv.report_release(&self.releases);
         kv.set_lock_timeout(lock_timeout);
         let mark = committed.then(|| kv.savepoint());
         self.registration.count_in_open_txn(open.info());
@@ -247,8 +251,18 @@ impl Session {
         self.check_plan(&snapshot, &plan, as_of)?;
         self.check_inferred(prepared, &snapshot)?;
         self.audit_accesses(&snapshot, &plan.tables);
+        if plan.tables.has_lock_policy {
+            self.wait_for_releases().boxed().await;
+        }
         let custom = self.custom_plan(&snapshot, prepared, &plan, params)?;
         Ok((snapshot, custom.map_or(plan, Arc::new)))
+    }
+
+    /// Waits until the session's ended transactions hold no lock, which NOWAIT and SKIP LOCKED
+    /// would take for that of another.
+    async fn wait_for_releases(&self) {
+        let node = &self.info.node;
+        select(pin!(self.releases.wait()), node.timer.sleep(node.limits.release_wait)).await;
     }
 
     /// Checks the privileges that a plan needs.

@@ -41,6 +41,20 @@ async fn a_tracked_intent_is_gone_when_its_transaction_has_ended() {
     }
 }
 
+#[tokio::test]
+async fn a_reported_release_can_be_awaited_after_the_commit() {
+    let (client, pending) = (client(), PendingReleases::default());
+    let mut worker = pin!(client.run_cleanup());
+    assert!(poll!(worker.as_mut()).is_pending());
+    let mut txn = begin_with_lock(&client, "k").await;
+    txn.report_release(&pending);
+    txn.commit().await.unwrap();
+    let mut released = pin!(pending.wait());
+    assert!(poll!(released.as_mut()).is_pending());
+    futures::future::select(released, worker).await;
+    client.begin(TxnOptions::default()).read(vec![lock("k")], nowait()).await.unwrap();
+}
+
 /// A sender that never answers a release of locks, as if their range were unavailable.
 struct StalledReleases(LocalSender);
 

@@ -36,6 +36,7 @@ impl Analyzer<'_> {
                     ast::LockWait::SkipLocked => LockWait::Skip,
                 },
             };
+            self.has_lock_policy |= lock.wait != LockWait::Block;
             if clause.of.is_empty()
                 && let Some(what) = self.mark(plan, None, lock, &mut marked).merged
             {

@@ -153,8 +153,9 @@ pub(crate) struct Analyzer<'a> {
     /// See [`QueryPlan`](crate::physical::QueryPlan).
     locks: bool,
     locks_rows: bool,
-    /// See [`PlanTables::has_nested`].
+    /// See [`PlanTables`].
     has_nested: bool,
+    has_lock_policy: bool,
     /// The tables and sequences that the statement uses.
     uses: BTreeSet<TableUse>,
     /// The sequences of the default that is being analyzed, which may be in another database.
@@ -208,6 +209,7 @@ impl<'a> Analyzer<'a> {
             locks: false,
             locks_rows: false,
             has_nested: false,
+            has_lock_policy: false,
             uses: BTreeSet::new(),
             default_sequences: Vec::new(),
             draws_freely: false,
@@ -253,7 +255,8 @@ pub fn analyze(
         })
         .collect::<Result<_>>()?;
     let tables = PlanTables::new(snapshot, analyzer.uses, analyzer.needs, &plan);
-    let tables = PlanTables { has_nested: analyzer.has_nested, ..tables };
+    let Analyzer { has_nested, has_lock_policy, .. } = analyzer;
+    let tables = PlanTables { has_nested, has_lock_policy, ..tables };
     Ok(Analyzed { plan, columns, params, tables, parameters: analyzer.parameters })
 }
 

@@ -91,6 +91,8 @@ pub struct PlanTables {
     pub creating: Option<u64>,
     /// Whether the statement runs nested ones, whose tables are known only then.
     pub has_nested: bool,
+    /// Whether it has NOWAIT or SKIP LOCKED.
+    pub has_lock_policy: bool,
 }
 
 impl PlanTables {
@@ -114,6 +116,7 @@ impl PlanTables {
             paused: tables().filter(|table| table.is_paused()).map(|table| table.id).collect(),
             creating: target.map(|table| table.id),
             has_nested: false,
+            has_lock_policy: false,
             needs,
             uses: uses.into_iter().collect(),
         }
