@@ -40,6 +40,8 @@ crdb_settings::limits! {
         pub enum_values: usize = 4096, min 64;
         /// The maximum nesting depth of views; more fails with 54001.
         pub view_depth: usize = 64, min 8;
+        /// The maximum number of operators above each other in a query; more fails with 54001.
+        pub plan_depth: usize = 2000, min 2000;
         /// The maximum nesting depth of statements that run others; more fails with 54001.
         pub statement_depth: usize = 32, min 32;
         /// The total size of the queries that a statement's views expand to; more fails with 54001.

@@ -143,3 +143,34 @@ fn depth_is_refused() {
     let unions = vec!["SELECT 1"; 20_000].join(" UNION ALL ");
     assert!(crdb_sqlfront::parse(&unions).is_err());
 }
+
+#[test]
+fn long_flat_statements_do_not_overflow_the_stack() {
+    let list = |count: usize, separator, item: &dyn Fn(usize) -> String| {
+        Vec::from_iter((1..count).map(item)).join(separator)
+    };
+    let chain = |count| {
+        let links = list(count, ", ", &|n| format!("w{n} AS (SELECT x + 1 AS x FROM w{})", n - 1));
+        let last = count - 1;
+        format!("WITH w0 AS (SELECT id AS x FROM t), {links} SELECT * FROM w{last} WHERE x > 0")
+    };
+    let absent = |n| format!("NOT EXISTS (SELECT FROM t b WHERE b.id = a.id + {n})");
+    let counted = |n| format!("(SELECT count(*) FROM t b WHERE b.id = a.id + {n})");
+    let windows = |count| list(count, ", ", &|n| format!("lag(id, {n}) OVER ()"));
+    for sql in [
+        chain(1900),
+        chain(900).replace("AS (", "AS MATERIALIZED ("),
+        format!("SELECT 1 FROM t a WHERE {}", list(600, " AND ", &absent)),
+        format!("SELECT {} FROM t a", list(600, ", ", &counted)),
+        format!("SELECT {} FROM t", windows(1000)),
+    ] {
+        assert_eq!(code(&sql), None, "{}", &sql[..80]);
+    }
+    for sql in [
+        chain(2100),
+        format!("SELECT {} FROM t", windows(2100)),
+        format!("SELECT 1 FROM {}", list(50_000, ", ", &|n| format!("t t{n}"))),
+    ] {
+        assert_eq!(code(&sql), Some(SqlState::STATEMENT_TOO_COMPLEX), "{}", &sql[..80]);
+    }
+}

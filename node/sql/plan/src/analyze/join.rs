@@ -33,6 +33,9 @@ pub(super) fn check_aliases(left: &Scope, right: &Scope) -> Result<()> {
 impl Analyzer<'_> {
     /// Plans the cross product of the items of a FROM clause.
     pub(super) fn from(&mut self, members: &[ast::TableExpr]) -> Result<(Node, Scope)> {
+        if members.len() > self.info.limits.plan_depth {
+            return Err(crate::optimize::too_deep_error(self.info.limits.plan_depth));
+        }
         let Some((first, others)) = members.split_first() else { return Ok(Default::default()) };
         let (mut plan, mut scope) = self.table_expr(first)?;
         for member in others {

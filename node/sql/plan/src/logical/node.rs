@@ -32,7 +32,7 @@ impl ColumnIds {
 }
 
 /// An operator with its inputs.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) enum Node {
     Values { columns: Vec<ColumnId>, rows: Vec<Vec<Expr>> },
     Scan(Box<TableScan>),
@@ -235,6 +235,24 @@ pub(crate) struct Query {
     pub(crate) shared: BTreeMap<usize, SharedQuery>,
     /// Whether subqueries outside these trees may read the same slots and shared queries.
     pub(crate) has_other_readers: bool,
+}
+
+impl Clone for Node {
+    fn clone(&self) -> Self {
+        crdb_value::stack::maybe_grow(|| match self {
+            Self::Values { columns, rows } => {
+                Self::Values { columns: columns.clone(), rows: rows.clone() }
+            }
+            Self::Scan(it) => Self::Scan(it.clone()),
+            Self::Source { source, columns } => {
+                Self::Source { source: source.clone(), columns: columns.clone() }
+            }
+            Self::Unary(op, input) => Self::Unary(op.clone(), input.clone()),
+            Self::Join(it) => Self::Join(it.clone()),
+            Self::SetOp(it) => Self::SetOp(it.clone()),
+            Self::Recursive(it) => Self::Recursive(it.clone()),
+        })
+    }
 }
 
 impl Default for Node {

@@ -10,6 +10,14 @@ use super::node::{ColumnId, ColumnSet, Definition};
 /// The maximum number of terms that a substitution adds to an expression. Nested views could
 /// otherwise double its size at each level.
 const SUBSTITUTED_TERMS: usize = 64;
+/// The maximum depth to which substitutions grow an expression.
+const SUBSTITUTED_DEPTH: usize = 64;
+
+fn depth(e: &Expr) -> usize {
+    let mut below = 0;
+    e.each_child(&mut |part| below = below.max(maybe_grow(|| depth(part))));
+    below + 1
+}
 
 /// Adds the columns that an expression reads to a set.
 pub(crate) fn add_columns(e: &Expr, columns: &mut ColumnSet) {
@@ -58,7 +66,7 @@ pub(crate) fn substitute(e: &Expr, definitions: &[Definition]) -> Option<Expr> {
         added += terms - 1;
         is_fit.then(|| value.clone())
     });
-    is_fit.then_some(new)
+    (is_fit && (added == 0 || depth(&new) <= SUBSTITUTED_DEPTH)).then_some(new)
 }
 
 /// Reads a condition as `own = other`, where only `own` reads columns that satisfy `is_own` and

@@ -1,5 +1,7 @@
 //! Traversal of logical plans, and the renaming of their columns.
 
+use std::collections::BTreeMap;
+
 use crdb_sql_expr::Expr;
 use crdb_sqlfront::ast::FrameBound;
 use crdb_value::stack::maybe_grow;
@@ -190,6 +192,18 @@ impl Node {
         f(self);
     }
 
+    /// Returns the largest number of operators above each other, given that of each shared query.
+    pub(crate) fn depth(&self, shared: &BTreeMap<usize, usize>) -> usize {
+        let mut below = match self {
+            Self::Source { source: Source::Shared { number, .. }, .. } => {
+                shared.get(number).copied()
+            }
+            _ => None,
+        };
+        self.each_child(&mut |child| below = below.max(Some(child.depth(shared))));
+        below.unwrap_or(0) + 1
+    }
+
     /// Whether an operator of the tree or of its subqueries satisfies `f`.
     pub(crate) fn any(&self, f: &mut dyn FnMut(&Self) -> bool) -> bool {
         let mut found = f(self);
@@ -327,6 +341,15 @@ impl Query {
     pub(crate) fn trees(&self) -> impl Iterator<Item = &Subplan> {
         let slots = self.slots.iter().filter_map(|it| it.plan.as_ref());
         [&self.root].into_iter().chain(slots).chain(self.shared.values().map(|it| &it.plan))
+    }
+
+    /// Returns the depth of the deepest tree, through the shared queries that it reads.
+    pub(crate) fn depth(&self) -> usize {
+        let mut shared = BTreeMap::new();
+        for (number, query) in &self.shared {
+            shared.insert(*number, query.plan.node.depth(&shared));
+        }
+        self.trees().map(|it| it.node.depth(&shared)).max().unwrap_or(0)
     }
 
     pub(crate) fn trees_mut(&mut self) -> impl Iterator<Item = &mut Subplan> {

@@ -33,4 +33,4 @@ mod sets;
 pub(crate) use access::plan_probe;
 pub(crate) use optimizer::Settings;
 pub(crate) use planned::bind_to;
-pub(crate) use query::{PlannedQuery, plan_items, plan_query};
+pub(crate) use query::{PlannedQuery, plan_items, plan_query, too_deep_error};

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use crdb_value::Result;
+use crdb_value::stack::with_room_for;
+use crdb_value::{Result, SqlError, SqlState};
 
 use super::cost::{Cost, float};
 use super::optimizer::{Optimizer, Settings};
@@ -16,6 +17,28 @@ pub(crate) struct PlannedQuery {
     pub(crate) slots: Vec<SlotPlan>,
     pub(crate) rows: f64,
     pub(crate) parameters: ParameterUse,
+}
+
+/// Runs `work` with enough stack for a query, and fails if that is too deep.
+fn with_stack<T>(
+    settings: Settings<'_>,
+    query: &mut Query,
+    work: impl FnOnce(&mut Query) -> T,
+) -> Result<T> {
+    let (depth, most) = (query.depth(), settings.limits.plan_depth);
+    if depth <= most {
+        return Ok(with_room_for(depth, || work(query)));
+    }
+    // Dropping the tree as it is would recurse.
+    query.rewrite_up(&mut |node| *node = Node::default());
+    Err(too_deep_error(most))
+}
+
+/// Returns the error for a query with more than `most` operators above each other.
+pub(crate) fn too_deep_error(most: usize) -> SqlError {
+    let message = format!("the query has more than {most} operators above each other");
+    SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, message)
+        .with_hint("Use fewer joins, windows or chained WITH queries.")
 }
 
 /// Applies the rewrites. `trace` gets the plan before them, and after each one that changes it.
@@ -81,9 +104,13 @@ pub(crate) fn plan_query(
             parameters: ParameterUse::Negligible,
         });
     }
-    rewrite(settings, &mut query, ids, trace);
+    with_stack(settings, &mut query, |query| rewrite(settings, query, ids, trace))?;
+    with_stack(settings, &mut query, |query| optimize(settings, query))?
+}
+
+fn optimize(settings: Settings<'_>, query: &Query) -> Result<PlannedQuery> {
     let mut optimizer = Optimizer::new(settings, query.first_slot, query.slots.len());
-    optimizer.plan_shared(&query)?;
+    optimizer.plan_shared(query)?;
     let (mut slots, mut cost) = (Vec::new(), Cost::default());
     for slot in &query.slots {
         let planned = slot.plan.as_ref().map(|it| optimizer.subplan(it, 1.0)).transpose()?;
@@ -114,14 +141,16 @@ pub(crate) fn plan_items(
     let mut planned = Vec::new();
     for mut item in items {
         let mut optimizer = Optimizer::new(settings, query.first_slot, 0);
+        let mut depth = 0;
         if let ItemKind::Subquery(_, plan) = &mut item.kind {
             std::mem::swap(&mut query.root, plan);
             let mut own = query.clone();
-            rewrite(settings, &mut own, ids, None);
-            optimizer.plan_shared(&own)?;
-            *plan = own.root;
+            with_stack(settings, &mut own, |own| rewrite(settings, own, ids, None))?;
+            with_stack(settings, &mut own, |own| optimizer.plan_shared(own))??;
+            (depth, *plan) = (own.depth(), own.root);
         }
-        planned.extend(optimizer.items(std::slice::from_ref(&item), layout)?.0);
+        let items = std::slice::from_ref(&item);
+        planned.extend(with_room_for(depth, || optimizer.items(items, layout))?.0);
     }
     Ok(planned)
 }

@@ -1,6 +1,8 @@
 //! The rewrites that turn subqueries into joins, for which the optimizer can choose an order and an
 //! algorithm.
 
+use std::collections::BTreeMap;
+
 use crdb_sql_expr::{CmpOp, Expr};
 use crdb_value::Datum;
 use crdb_value::stack::maybe_grow;
@@ -9,6 +11,9 @@ use super::correlation::{Decorrelated, Decorrelator, cannot_fail, is_joinable};
 use crate::logical::scalar::{may_fail, substitute};
 use crate::logical::{ColumnId, ColumnIds, Item, ItemKind, Join, Node, Op, Query, Subplan};
 use crate::physical::{JoinKind, SubqueryKind};
+
+/// The depth of its input from which a subquery stays an item. Each join makes the tree deeper.
+const JOINED_DEPTH: usize = 128;
 
 fn decorrelated_join(kind: JoinKind, left: Node, right: Decorrelated) -> Join {
     Join { is_decorrelated: true, ..Join::new(kind, left, right.node, right.conditions) }
@@ -26,7 +31,8 @@ fn replace_items(node: &mut Node, join: &mut dyn FnMut(&mut Node, &Item) -> bool
         let (mut input, mut kept) = (*input, Vec::<Item>::new());
         for item in items {
             let is_candidate = item.when.is_none()
-                && matches!(&item.kind, ItemKind::Subquery(_, plan) if is_joinable(&plan.node));
+                && matches!(&item.kind, ItemKind::Subquery(_, plan) if is_joinable(&plan.node))
+                && input.depth(&BTreeMap::new()) < JOINED_DEPTH;
             if is_candidate {
                 input = input.then(Op::Apply(std::mem::take(&mut kept)));
             }
