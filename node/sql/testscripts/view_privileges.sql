@@ -107,3 +107,21 @@ DROP OWNED BY alice
 SELECT relname FROM pg_class WHERE relname IN ('own', 'on_view', 'all_ids') UNION ALL SELECT typname FROM pg_type WHERE typtype = 'e'
 
 DROP USER alice, bob
+
+-- Replacing a view needs its ownership and CREATE on its schema, but no USAGE.
+
+CREATE USER carol
+
+CREATE SCHEMA unusable
+
+GRANT CREATE ON SCHEMA unusable TO carol
+
+CREATE VIEW unusable.theirs AS SELECT 1 AS n
+
+SET ROLE carol
+
+CREATE VIEW unusable.own AS SELECT 1 AS n
+
+CREATE OR REPLACE VIEW unusable.own AS SELECT 2 AS n
+
+CREATE OR REPLACE VIEW unusable.theirs AS SELECT 2 AS n

@@ -35,7 +35,9 @@ impl RoleRights {
             Need::Privilege(object, mask) => (names(mask), Some(object)),
             Need::Visible(object) => (Vec::new(), Some(object)),
             Need::Owner(object) => (vec!["OWNER"], Some(object)),
-            Need::Drop(id) => (vec!["OWNER"], Some(self.catalog.schema_object(id))),
+            Need::Drop(id) | Need::Replace(id) => {
+                (vec!["OWNER"], Some(self.catalog.schema_object(id)))
+            }
             Need::Reachable(id) | Need::AllRows(id) => (names(SELECT), Some(Object::Relation(id))),
             Need::System(mask) | Need::SystemOrBackup(mask) => {
                 (system_privileges(mask).map(SystemPrivilege::name).collect(), None)
@@ -67,7 +69,9 @@ impl RoleRights {
                 about("permission denied for", object)
             }
             Need::Owner(object) => about("must be owner of", object),
-            Need::Drop(id) => about("must be owner of", self.catalog.schema_object(id)),
+            Need::Drop(id) | Need::Replace(id) => {
+                about("must be owner of", self.catalog.schema_object(id))
+            }
             Need::Reachable(id) | Need::AllRows(id) => {
                 about("permission denied for", Object::Relation(id))
             }

@@ -29,6 +29,8 @@ pub enum Access {
     Owner,
     /// Ownership of a relation or type, or of its schema.
     Drop,
+    /// See [`Need::Replace`].
+    Replace,
     /// The right to drop the type with this id, for a table with a column of it.
     DropOfType(u64),
 }
@@ -74,6 +76,7 @@ impl<T> Resolved<T> {
             Access::Visible | Access::VisibleOr(_) => Need::Visible(self.object),
             Access::Owner => Need::Owner(self.object),
             Access::Drop => Need::Drop(self.id()),
+            Access::Replace => Need::Replace(self.id()),
             Access::DropOfType(id) => Need::Drop(id),
         };
         rights.check(&[need]).map(|()| self.value)

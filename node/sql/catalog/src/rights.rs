@@ -66,6 +66,8 @@ pub enum Need {
     Owner(Object),
     /// Ownership of a relation or type, or of its schema.
     Drop(u64),
+    /// Ownership of a view that a CREATE replaces, which needs no USAGE on its schema.
+    Replace(u64),
     /// CONNECT on the database of a relation, and USAGE on its schema.
     Reachable(u64),
     /// SELECT on a whole table, of which no policy hides a row.
@@ -479,7 +481,7 @@ impl Rights {
     fn unmet(&self, role: &RoleRights, need: Need) -> Option<Need> {
         let object = match need {
             Need::Privilege(object, _) | Need::Visible(object) | Need::Owner(object) => object,
-            Need::Drop(id) => role.catalog.schema_object(id),
+            Need::Drop(id) | Need::Replace(id) => role.catalog.schema_object(id),
             Need::Reachable(id) | Need::AllRows(id) => Object::Relation(id),
             Need::System(mask) => return (role.system.privileges & mask == 0).then_some(need),
             Need::SystemOrBackup(mask) => {
@@ -496,6 +498,7 @@ impl Rights {
         let outer = match object {
             Object::Database(_) => None,
             Object::Schema(_) => Some(Need::connect(found.database)),
+            _ if matches!(need, Need::Replace(_)) => Some(Need::connect(found.database)),
             Object::Relation(_) | Object::Type(_) => Some(Need::Privilege(schema, USAGE)),
         };
         let owns = self.is_member(found.acl.owner());

@@ -107,7 +107,7 @@ impl SchemaChanger {
             return Err(SqlError::unsupported("temporary views"));
         }
         let old = if create.or_replace { find_view(snapshot, &name)? } else { None };
-        let old = old.map(|it| it.check(rights, Access::Owner)).transpose()?;
+        let old = old.map(|it| it.check(rights, Access::Replace)).transpose()?;
         if old.is_none() && snapshot.has_relation(name.schema, &name.name) {
             if !create.if_not_exists {
                 return Err(duplicate_relation(&name.name));

@@ -225,7 +225,7 @@ impl EarlyNeeds<'_> {
                 let old = schema.filter(|_| create.or_replace).and_then(|schema| {
                     self.catalog.table(schema.id(), create.name.last().as_str())
                 });
-                let owner = old.map(|it| Need::Owner(it.object()));
+                let owner = old.map(|it| Need::Replace(it.id()));
                 self.create(&create.name).into_iter().chain(owner).collect()
             }
             ast::ViewStatement::Alter { name, .. } => self.owner(name),
