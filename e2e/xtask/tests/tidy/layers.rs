@@ -37,6 +37,7 @@ const RAFTSTORE: Layers = &[
         "limits",
         "logger",
         "observed_timestamps",
+        "skipped_locks",
         "range_stats",
         "settings",
         "verdict",
