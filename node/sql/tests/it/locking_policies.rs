@@ -84,3 +84,26 @@ fn a_policy_never_reads_a_role_that_the_user_may_not_take_on() {
         assert_eq!(must(&mut root, "TABLE q"), ["1"]);
     }
 }
+
+#[test]
+fn no_sort_key_sees_a_hidden_row() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE TABLE m (o TEXT PRIMARY KEY); INSERT INTO m VALUES ('bob');
+         CREATE TABLE doc (id INT PRIMARY KEY, o TEXT, s TEXT);
+         INSERT INTO doc VALUES (1, 'bob', '1'), (2, 'other', 'secret');
+         GRANT SELECT ON m, doc TO bob; ALTER TABLE doc ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY p ON doc USING (EXISTS (SELECT FROM m WHERE m.o = doc.o))",
+    );
+    let mut bob = cluster.login(1, "bob", "");
+    for query in [
+        "SELECT id FROM doc ORDER BY s::INT LIMIT 1",
+        "SELECT s::INT FROM doc GROUP BY 1 ORDER BY 1 LIMIT 1",
+        "SELECT row_number() OVER (ORDER BY s::INT) FROM doc LIMIT 1",
+    ] {
+        assert_eq!(must(&mut bob, query), ["1"], "{query}");
+    }
+    let joined = "SELECT id FROM doc JOIN m USING (o) ORDER BY s::INT LIMIT 1";
+    assert_eq!(must(&mut root, joined), ["1"]);
+}

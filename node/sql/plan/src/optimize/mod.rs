@@ -13,6 +13,7 @@
 //! 1. Estimates choose between plans with the same result, and never decide a result.
 //! 2. The order of a subquery's ORDER BY survives the joins in which it is the first input.
 //! 3. A volatile input runs once.
+//! 4. A sort key that may fail is never evaluated on rows that a join or a filter removes.
 
 mod access;
 mod aggregate;

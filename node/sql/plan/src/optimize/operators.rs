@@ -10,7 +10,7 @@ use super::cost::{BUFFER, Cost, RESTART, ROW};
 use super::optimizer::Optimizer;
 use super::order::RowOrder;
 use super::planned::{Goal, Planned, position, positions};
-use crate::logical::scalar::{add_columns, reads, substitute};
+use crate::logical::scalar::{add_columns, is_leakproof, may_fail, reads, substitute};
 use crate::logical::{ColumnId, ColumnSet, Definition, Item, ItemKind, Node, Op, Source, Subplan};
 use crate::physical::{ApplyItem, ApplyKind, Plan, Window, WindowFunction};
 
@@ -87,7 +87,7 @@ impl Optimizer<'_> {
         let below = Goal { needed: &needed, ..goal };
         let mut planned = match op {
             Op::Filter(conditions) => {
-                let planned = self.plan(input, below)?;
+                let planned = self.plan(input, below.with_keys(|key| !may_fail(key)))?;
                 self.filter(planned, &Vec::from_iter(conditions))?
             }
             Op::Compute(columns) => self.compute(columns, input, below, goal.needed)?,
@@ -122,7 +122,10 @@ impl Optimizer<'_> {
                 self.limit(input, [limit, offset].map(Option::as_deref), below)?
             }
             Op::Lock(locking) => self.lock(locking, input, goal)?,
-            Op::Barrier => self.plan(input, below)?,
+            Op::Barrier => {
+                let slot = self.estimator.first_key_slot;
+                self.plan(input, below.with_keys(|key| is_leakproof(key, slot)))?
+            }
             Op::Scope(numbers) => self
                 .plan(input, below)?
                 .then(0.0, |input| Plan::Scope { input, numbers: numbers.clone() }),

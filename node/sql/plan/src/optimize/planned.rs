@@ -30,8 +30,12 @@ impl<'a> Goal<'a> {
 
     /// Returns the goal for the input of an operator that adds the `defined` columns.
     pub(super) fn without(self, defined: &[ColumnId]) -> Self {
-        let is_available = |key: &&SortKey| !reads(&key.expr, |id| defined.contains(&id));
-        let count = self.order.iter().take_while(is_available).count();
+        self.with_keys(|key| !reads(key, |id| defined.contains(&id)))
+    }
+
+    /// Returns the goal with only the leading keys that may be evaluated on an operator's input.
+    pub(super) fn with_keys(self, is_allowed: impl Fn(&Expr) -> bool) -> Self {
+        let count = self.order.iter().take_while(|key| is_allowed(&key.expr)).count();
         let order = self.order.get(..count).unwrap_or_default();
         Self { order, fraction: self.fraction_for(count), ..self }
     }

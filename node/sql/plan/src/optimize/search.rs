@@ -13,7 +13,7 @@ use super::graph::{Graph, Input, Inputs, Step};
 use super::operators::add_item_columns;
 use super::optimizer::Optimizer;
 use super::planned::{Goal, Planned};
-use crate::logical::scalar::{add_columns, columns_of};
+use crate::logical::scalar::{add_columns, columns_of, may_fail};
 use crate::logical::{ColumnId, ColumnSet, Join, Node, Op};
 use crate::physical::{JoinKind, Plan};
 use crate::rewrite::Pushdown;
@@ -186,7 +186,8 @@ impl Search<'_, '_, '_> {
                 ..*key
             })
         };
-        let order: Vec<SortKey> = self.goal.order.iter().map_while(own_key).collect();
+        let keys = self.goal.with_keys(|key| !may_fail(key)).order;
+        let order: Vec<SortKey> = keys.iter().map_while(own_key).collect();
         if order.is_empty() && !self.goal.order.is_empty() {
             return Ok(None);
         }
