@@ -206,7 +206,7 @@ impl<U> Expr<U> {
 
     /// Combines conditions with OR. Returns `None` if there are none.
     pub fn any_of(items: impl IntoIterator<Item = Self>) -> Option<Self> {
-        items.into_iter().reduce(|l, r| Self::Or(Box::new(l), Box::new(r)))
+        Self::combine(items.into_iter(), Self::Or)
     }
 
     /// Returns the comparison of two expressions.
@@ -216,7 +216,22 @@ impl<U> Expr<U> {
 
     /// Combines conditions with AND. Returns `None` if there are none.
     pub fn all_of(items: impl IntoIterator<Item = Self>) -> Option<Self> {
-        items.into_iter().reduce(|l, r| Self::And(Box::new(l), Box::new(r)))
+        Self::combine(items.into_iter(), Self::And)
+    }
+
+    /// Combines operands in their order. Long lists become shallow trees, whose derived `Clone` and
+    /// `Drop` cannot overflow the stack.
+    fn combine(
+        mut items: impl Iterator<Item = Self>,
+        op: fn(Box<Self>, Box<Self>) -> Self,
+    ) -> Option<Self> {
+        const CHAIN_LENGTH: usize = 32;
+        let mut chain =
+            || items.by_ref().take(CHAIN_LENGTH).reduce(|l, r| op(Box::new(l), Box::new(r)));
+        let first = chain()?;
+        let Some(second) = chain() else { return Some(first) };
+        let chains = Vec::from_iter([first, second].into_iter().chain(std::iter::from_fn(chain)));
+        Self::combine(chains.into_iter(), op)
     }
 
     /// Returns the column that the expression reads, if it leaves a name or an OID as it is.

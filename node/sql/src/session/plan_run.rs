@@ -47,15 +47,15 @@ fn explain_result(
     info: &SessionInfo,
     explain: &Explain,
     run: Option<(&Profile, u64)>,
-) -> ExecResult {
+) -> Result<ExecResult> {
     let explainer = Explainer::new(info.pushes_down(), run);
     let row = |line: &String| vec![Datum::text(line.as_str())];
     let rows = match (&explain.rewrites, explain.format) {
         (Some(lines), _) => lines.iter().map(row).collect(),
         (None, ExplainFormat::Text) => explainer.text(&explain.plan).iter().map(row).collect(),
-        (None, ExplainFormat::Json) => vec![vec![Datum::json(explainer.json(&explain.plan))]],
+        (None, ExplainFormat::Json) => vec![vec![Datum::json(explainer.json(&explain.plan)?)]],
     };
-    ExecResult { rows, tag: "EXPLAIN".to_owned(), ..ExecResult::default() }
+    Ok(ExecResult { rows, tag: "EXPLAIN".to_owned(), ..ExecResult::default() })
 }
 
 /// Returns a command tag with its number of rows. Most statements have one, and skip the formatter.
@@ -74,7 +74,7 @@ impl PlanRun<'_> {
     ) -> Result<PlanResult> {
         let result = match &plan.statement {
             StatementPlan::Query(query) => return self.query(plan, query, kv_slot).await,
-            StatementPlan::Explain(explain) => explain_result(self.info, explain, None),
+            StatementPlan::Explain(explain) => explain_result(self.info, explain, None)?,
             StatementPlan::ExplainAnalyze(plan) => {
                 Box::pin(self.explain_analyze(&mut self.ctx(kv_slot)?, plan, deferred)).await?
             }
@@ -107,7 +107,7 @@ impl PlanRun<'_> {
                 let rows = ctx.run_query(query).await?;
                 ExecResult { tag: counted_tag("SELECT", rows.len()), rows, ..ExecResult::default() }
             }
-            StatementPlan::Explain(explain) => explain_result(self.info, explain, None),
+            StatementPlan::Explain(explain) => explain_result(self.info, explain, None)?,
             StatementPlan::ExplainAnalyze(explain) => {
                 self.explain_analyze(&mut ctx, explain, Some(&mut deferred)).await?
             }
@@ -151,7 +151,7 @@ impl PlanRun<'_> {
             plan => self.write(ctx, plan, deferred).await?.committed,
         };
         let micros = self.info.node.clock.wall_nanos().saturating_sub(started) / 1000;
-        let result = explain_result(self.info, explain, Some((&ctx.finish_profile(), micros)));
+        let result = explain_result(self.info, explain, Some((&ctx.finish_profile(), micros)))?;
         Ok(ExecResult { committed, ..result })
     }
 

@@ -159,6 +159,22 @@ fn long_flat_statements_do_not_overflow_the_stack() {
     let windows = |count| list(count, ", ", &|n| format!("lag(id, {n}) OVER ()"));
     for sql in [
         chain(1900),
+        format!(
+            "DELETE FROM t WHERE (id, s) IN ({})",
+            list(3000, ", ", &|n| format!("({n}, 'a')"))
+        ),
+        format!(
+            "SELECT 1 FROM t WHERE {}",
+            list(3000, " OR ", &|n| format!("id = {n} AND s = '{n}'"))
+        ),
+        format!("SELECT {}id{} FROM t", "nullif(".repeat(40), ", 5)".repeat(40)),
+        format!(
+            "WITH c0 AS (SELECT id FROM t), {} TABLE c39",
+            list(40, ", ", &|n| format!(
+                "c{n} AS (SELECT id FROM c{0} p JOIN c{0} q USING (id))",
+                n - 1
+            ))
+        ),
         chain(900).replace("AS (", "AS MATERIALIZED ("),
         format!("SELECT 1 FROM t a WHERE {}", list(600, " AND ", &absent)),
         format!("SELECT {} FROM t a", list(600, ", ", &counted)),
@@ -168,6 +184,8 @@ fn long_flat_statements_do_not_overflow_the_stack() {
     }
     for sql in [
         chain(2100),
+        format!("SELECT 1 FROM t WHERE ({0}) > ({0})", list(500, ", ", &|_| "id".to_owned())),
+        format!("EXPLAIN (FORMAT JSON) SELECT {} FROM t", windows(1000)),
         format!("SELECT {} FROM t", windows(2100)),
         format!("SELECT 1 FROM {}", list(50_000, ", ", &|n| format!("t t{n}"))),
     ] {

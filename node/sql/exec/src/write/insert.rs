@@ -1,5 +1,7 @@
 //! INSERT and UPSERT.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::collections::HashSet;
 
 use crdb_keys::Key;
@@ -33,11 +35,13 @@ pub(super) async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Resu
 /// Whether rows can be inserted while the source query runs, which is safe if it does not read the
 /// target table.
 fn can_stream(plan: &InsertPlan) -> bool {
-    fn avoids_table(plan: &Plan, table: u64) -> bool {
+    fn avoids_table(plan: &Plan, table: u64, seen: &RefCell<BTreeSet<usize>>) -> bool {
         match plan {
             Plan::Scan(scan) => scan.table.id != table,
             Plan::Values(_) | Plan::Virtual(_) | Plan::WorkTable(_) => true,
-            Plan::Recursive(it) => avoids_table(&it.first, table) && avoids_table(&it.step, table),
+            Plan::Recursive(it) => {
+                avoids_table(&it.first, table, seen) && avoids_table(&it.step, table, seen)
+            }
             Plan::Filter { input, .. }
             | Plan::Project { input, .. }
             | Plan::ProjectSet { input, .. }
@@ -49,28 +53,32 @@ fn can_stream(plan: &InsertPlan) -> bool {
             | Plan::Scope { input, .. }
             | Plan::Lock { input, .. }
             | Plan::Window { input, .. }
-            | Plan::Limit { input, .. } => avoids_table(input, table),
+            | Plan::Limit { input, .. } => avoids_table(input, table, seen),
             Plan::Join(join) => {
                 join.subquery_filter.is_none()
-                    && avoids_table(&join.left, table)
-                    && avoids_table(&join.right, table)
+                    && avoids_table(&join.left, table, seen)
+                    && avoids_table(&join.right, table, seen)
             }
-            Plan::Merge { inputs, .. } => inputs.iter().all(|it| avoids_table(it, table)),
+            Plan::Merge { inputs, .. } => inputs.iter().all(|it| avoids_table(it, table, seen)),
             Plan::SetOp { left, right, .. } => {
-                avoids_table(left, table) && avoids_table(right, table)
+                avoids_table(left, table, seen) && avoids_table(right, table, seen)
             }
             Plan::Apply { input, items } => {
                 let avoids = |item: &ApplyItem| {
                     matches!(item.kind, ApplyKind::Call(BlockingFn::NextValue) | ApplyKind::Value)
-                        || item.plan().is_some_and(|plan| avoids_table(plan, table))
+                        || item.plan().is_some_and(|plan| avoids_table(plan, table, seen))
                 };
-                avoids_table(input, table) && items.iter().all(avoids)
+                avoids_table(input, table, seen) && items.iter().all(avoids)
             }
-            Plan::Shared { plan, .. } => avoids_table(plan, table),
+            Plan::Shared { number, plan, .. } => {
+                let is_new = seen.borrow_mut().insert(*number);
+                !is_new || avoids_table(plan, table, seen)
+            }
             Plan::Show(_) => false,
         }
     }
-    !matches!(plan.query.root, Plan::Values(_)) && avoids_table(&plan.query.root, plan.table.id)
+    !matches!(plan.query.root, Plan::Values(_))
+        && avoids_table(&plan.query.root, plan.table.id, &RefCell::default())
 }
 
 /// Inserts the rows of a query batch by batch, without buffering them all.

@@ -10,6 +10,9 @@ use super::Analyzer;
 use super::raw::{Raw, SharedOperands, Typed, boolean};
 use super::scope::{Clause, Scope};
 
+/// The maximum number of fields in a row comparison such as `<`, which nests once for each.
+const ORDERED_FIELDS_MAX: usize = 100;
+
 pub(super) fn no_operator(name: &str, left: SqlType, right: SqlType, pos: ast::Pos) -> SqlError {
     SqlError::new(
         SqlState::UNDEFINED_FUNCTION,
@@ -124,6 +127,13 @@ impl Analyzer<'_> {
             let equal = Raw::all_of(all).unwrap_or(Raw::Const(Datum::Bool(true)));
             return Ok(if op == CmpOp::Eq { equal } else { Raw::Not(Box::new(equal)) });
         }
+        if pairs.len() > ORDERED_FIELDS_MAX {
+            let message =
+                format!("rows of more than {ORDERED_FIELDS_MAX} fields cannot be ordered");
+            return Err(
+                SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, message).with_position(pos.0)
+            );
+        }
         // a < c OR (a = c AND (b < d OR ..))
         let strict = match op {
             CmpOp::LtEq => CmpOp::Lt,
@@ -157,7 +167,7 @@ impl Analyzer<'_> {
         clause: Clause,
     ) -> Result<Typed> {
         if let ast::Expr::Row(left, _) = e {
-            let mut any: Option<Raw> = None;
+            let mut equalities = Vec::with_capacity(list.len());
             for item in list {
                 let ast::Expr::Row(right, _) = item else {
                     return Err(SqlError::syntax("a row can only be in a list of rows")
@@ -165,13 +175,9 @@ impl Analyzer<'_> {
                 };
                 let (left, right) =
                     (self.exprs(scope, left, clause)?, self.exprs(scope, right, clause)?);
-                let equal = self.compare_rows(left, right, CmpOp::Eq, pos)?;
-                any = Some(match any {
-                    None => equal,
-                    Some(old) => Raw::Or(Box::new(old), Box::new(equal)),
-                });
+                equalities.push(self.compare_rows(left, right, CmpOp::Eq, pos)?);
             }
-            let any = any.unwrap_or(Raw::Const(Datum::Bool(false)));
+            let any = Raw::any_of(equalities).unwrap_or(Raw::Const(Datum::Bool(false)));
             return Ok(boolean(if negated { Raw::Not(Box::new(any)) } else { any }));
         }
         let value = self.expr(scope, e, clause)?;

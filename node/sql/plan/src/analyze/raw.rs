@@ -154,7 +154,14 @@ pub(super) struct SharedOperands(Vec<Raw>);
 impl SharedOperands {
     /// Returns an expression for the operand that may be copied.
     pub(super) fn add(&mut self, operand: Typed) -> Typed {
-        if !must_run_once(&operand.expr) {
+        // Nested copies of a large operand would grow exponentially.
+        const COPIED_TERMS: usize = 256;
+        let mut terms = 0;
+        let is_large = operand.expr.any(&mut |_| {
+            terms += 1;
+            terms > COPIED_TERMS
+        });
+        if !is_large && !must_run_once(&operand.expr) {
             return operand;
         }
         self.0.push(operand.expr);

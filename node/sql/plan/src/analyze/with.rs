@@ -175,7 +175,12 @@ impl Analyzer<'_> {
         let node = &relation.plan.node;
         // A shared query runs to its end, which a recursion under a LIMIT need not have.
         let may_be_endless = node.any(&mut |it| matches!(it, Node::Recursive(_)));
-        let is_wanted = cte.materialized.unwrap_or_else(|| is_worth_sharing(node));
+        // Copies of queries that each read the previous one twice would grow exponentially.
+        const COPIED_OPERATORS: usize = 64;
+        let mut operators = 0;
+        node.each_node(&mut |_| operators += 1);
+        let is_wanted = operators > COPIED_OPERATORS
+            || cte.materialized.unwrap_or_else(|| is_worth_sharing(node));
         // The rules for reading a work table do not apply to a copy of it.
         let is_copy = recurs && reads_at.is_some();
         if once || (is_wanted || is_copy) && !may_be_endless {

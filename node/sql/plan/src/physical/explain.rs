@@ -1,15 +1,21 @@
 //! The description of plans for EXPLAIN, as text or as JSON.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use crdb_sql_expr::program::Aggregation;
 use crdb_value::stack::maybe_grow;
-use crdb_value::{Decimal, Json};
+use crdb_value::{Decimal, Json, Result, SqlError, SqlState};
 
 use super::profile::{Profile, Work};
 use super::query::{Grouping, Join, JoinKind, JoinStrategy, Plan, QueryPlan, SlotPlan};
 use super::scan::{Access, Scan};
 use super::statement::StatementPlan;
+
+/// The maximum depth of a plan in JSON, which is printed and dropped recursively.
+const JSON_DEPTH_MAX: usize = 200;
+/// The number of references that show the plan of a WITH query. All could be exponentially many.
+const EXPANSIONS_MAX: usize = 4;
 
 /// The description of one operator.
 struct Operator {
@@ -33,6 +39,10 @@ impl Operator {
     fn with(mut self, label: &'static str, text: impl Into<String>) -> Self {
         self.details.push(Detail::Text(label, text.into()));
         self
+    }
+
+    fn depth(&self) -> usize {
+        1 + self.inputs.iter().map(|it| maybe_grow(|| it.depth())).max().unwrap_or(0)
     }
 
     fn add_lines(&self, depth: usize, lines: &mut Vec<String>) {
@@ -120,11 +130,13 @@ pub struct Explainer<'a> {
     pub pushes_down: bool,
     /// The slot with the keys of the enclosing lookup join.
     lookup_slot: Option<usize>,
+    /// The number of references so far to each materialized WITH query.
+    references: Option<&'a RefCell<BTreeMap<usize, usize>>>,
 }
 
 impl<'a> Explainer<'a> {
     pub fn new(pushes_down: bool, profile: Option<(&'a Profile, u64)>) -> Self {
-        Self { profile, pushes_down, lookup_slot: None }
+        Self { profile, pushes_down, lookup_slot: None, references: None }
     }
 
     /// Returns the lines of the text format.
@@ -136,13 +148,18 @@ impl<'a> Explainer<'a> {
             lines.push(format!("total round trips: {}", profile.total.round_trips));
         }
         lines.extend(["distribution: local".to_owned(), String::new()]);
-        self.statement(plan).iter().for_each(|it| it.add_lines(0, &mut lines));
+        self.roots(plan).iter().for_each(|it| it.add_lines(0, &mut lines));
         lines
     }
 
     /// Returns the JSON format, which has the outer structure of PostgreSQL's.
-    pub fn json(self, plan: &StatementPlan) -> Json {
-        let mut operators = self.statement(plan);
+    pub fn json(self, plan: &StatementPlan) -> Result<Json> {
+        let mut operators = self.roots(plan);
+        if operators.iter().any(|it| it.depth() > JSON_DEPTH_MAX) {
+            let message = format!("a plan in JSON can be at most {JSON_DEPTH_MAX} operators deep");
+            let error = SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, message);
+            return Err(error.with_hint("Use the text format."));
+        }
         let mut root = match operators.len() {
             1 => operators.remove(0).json(),
             _ => Operator::new("statement", operators).json(),
@@ -156,7 +173,19 @@ impl<'a> Explainer<'a> {
             object.extend(time.map(|it| ("Execution Time".to_owned(), Json::Number(it))));
             object.extend(Detail::of_work(profile.total).iter().map(Detail::member));
         }
-        Json::Array(vec![Json::Object(object)])
+        Ok(Json::Array(vec![Json::Object(object)]))
+    }
+
+    fn roots(self, plan: &StatementPlan) -> Vec<Operator> {
+        let references = RefCell::default();
+        Explainer { references: Some(&references), ..self }.statement(plan)
+    }
+
+    /// Counts a reference to a WITH query, and returns whether it shows that query's plan.
+    fn expands(self, number: usize) -> bool {
+        self.references.is_none_or(|all| {
+            *all.borrow_mut().entry(number).and_modify(|it| *it += 1).or_insert(1) <= EXPANSIONS_MAX
+        })
     }
 
     fn statement(self, plan: &StatementPlan) -> Vec<Operator> {
@@ -275,7 +304,10 @@ impl<'a> Explainer<'a> {
                 Plan::Values(rows) if rows.is_empty() => {
                     over(&format!("rows of WITH query {number}"), &[])
                 }
-                plan => over(&format!("rows of WITH query {number}, read once"), &[plan]),
+                plan => {
+                    let shown = Vec::from_iter(self.expands(*number).then_some(plan));
+                    over(&format!("rows of WITH query {number}, read once"), &shown)
+                }
             },
             Plan::Apply { input, items } => {
                 let subqueries = items.iter().filter_map(|item| item.plan());
