@@ -33,13 +33,13 @@ impl LiveHolders {
 }
 
 /// The holders that one evaluation has skipped, and that may be dead.
-pub(crate) struct Suspects<'a> {
+pub(crate) struct SkippedHolders<'a> {
     live: &'a LiveHolders,
     mono: Mono,
     found: RefCell<Vec<(Key, TxnMeta)>>,
 }
 
-impl<'a> Suspects<'a> {
+impl<'a> SkippedHolders<'a> {
     pub(crate) fn new(live: &'a LiveHolders, mono: Mono) -> Self {
         Self { live, mono, found: RefCell::default() }
     }

@@ -90,7 +90,7 @@ use crate::gc;
 use crate::guards::{EvalGuards, LockChanges, ProposalGuards};
 use crate::handle::{ReplicaHandle, StoreHandle};
 use crate::proposal::{Effect, Proposal};
-use crate::skipped_locks::Suspects;
+use crate::skipped_locks::SkippedHolders;
 
 enum EvalStage<E: Engine> {
     Start,
@@ -408,13 +408,13 @@ impl<E: Engine> Evaluation<E> {
                 Err(error) => self.storage_failure(&error),
             };
         }
-        let suspects = Suspects::new(&replica.live_holders, now);
-        let evaluated = self.evaluate(&replica, &guards, &chosen, snapshot, &suspects);
-        let suspects = suspects.into_holders();
+        let skipped = SkippedHolders::new(&replica.live_holders, now);
+        let evaluated = self.evaluate(&replica, &guards, &chosen, snapshot, &skipped);
+        let skipped = skipped.into_holders();
         match evaluated {
-            Ok(_) if !suspects.is_empty() && self.checks_holders => {
+            Ok(_) if !skipped.is_empty() && self.checks_holders => {
                 self.stage = EvalStage::Start;
-                Progress::CheckHolders(suspects)
+                Progress::CheckHolders(skipped)
             }
             Ok(evaluated) => self.accept_evaluated(&replica, guards, chosen, evaluated, now, waker),
             Err(EvalError::Kv(error)) => {

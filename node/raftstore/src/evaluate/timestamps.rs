@@ -15,7 +15,7 @@ use super::{ChosenTimestamps, EvalStage, Evaluation, Progress, YieldPoint};
 use crate::config::{Mono, PlantedBug};
 use crate::guards::EvalGuards;
 use crate::handle::ReplicaHandle;
-use crate::skipped_locks::Suspects;
+use crate::skipped_locks::SkippedHolders;
 
 impl<E: Engine> Evaluation<E> {
     /// The timestamp of the reads, if the sender names one.
@@ -109,14 +109,14 @@ impl<E: Engine> Evaluation<E> {
         Progress::Yield(YieldPoint::AfterLeaseCheck)
     }
 
-    /// Evaluates the request on `snapshot`. `suspects` gets the holders of the rows that it skips.
+    /// Evaluates the request on `snapshot`. `skipped` gets the holders of the rows that it skips.
     pub(super) fn evaluate(
         &self,
         replica: &ReplicaHandle,
         guards: &EvalGuards,
         chosen: &ChosenTimestamps,
         snapshot: &E::Snapshot,
-        suspects: &Suspects<'_>,
+        skipped: &SkippedHolders<'_>,
     ) -> Result<Evaluated, EvalError> {
         self.record_commit_timestamps(replica);
         let own = self.txn().and_then(|txn| ReaderId::new(&txn.id));
@@ -131,7 +131,7 @@ impl<E: Engine> Evaluation<E> {
             replica
                 .locks
                 .holder(key, strength, own_id)
-                .map(|it| suspects.note(key, &it, now))
+                .map(|it| skipped.note(key, &it, now))
                 .is_some()
         };
         let args = EvalArgs {
@@ -144,7 +144,7 @@ impl<E: Engine> Evaluation<E> {
             floor: &floor,
             certain_above: self.certain_above(replica, chosen),
             skip: &skip,
-            skipped_intent: &|key, holder| suspects.note(key, holder, now),
+            skipped_intent: &|key, holder| skipped.note(key, holder, now),
             committed: &|txn_id| replica.locks.committed_at(txn_id),
             interpreter: self.store.scan_interpreter(),
             limits: self.store.shared.config.storage,
