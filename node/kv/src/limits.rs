@@ -66,7 +66,7 @@ crdb_settings::limits! {
         pub recovery_writes: usize = 200, min 1;
         /// Intents that a blocked request resolves at a time.
         pub blocking_intents: u64 = 1000, min 1;
-        /// Finalized lock holders that one NOWAIT or SKIP LOCKED request cleans up at most.
+        /// Lock holders that one NOWAIT request, or batches that a SKIP LOCKED one, checks at most.
         pub nowait_cleanups: usize = 100, min 1;
         /// Intents that one non-blocking read meets before it waits like any other read.
         pub nonblocking_conflicts: usize = 16, min 4;

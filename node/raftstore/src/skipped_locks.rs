@@ -4,7 +4,7 @@
 //! never wait would otherwise skip its rows for ever.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -35,13 +35,15 @@ impl LiveHolders {
 /// The holders that one evaluation has skipped, and that may be dead.
 pub(crate) struct SkippedHolders<'a> {
     live: &'a LiveHolders,
+    /// The holders that this request has found alive, however long ago.
+    checked: &'a BTreeSet<Bytes>,
     mono: Mono,
     found: RefCell<Vec<(Key, TxnMeta)>>,
 }
 
 impl<'a> SkippedHolders<'a> {
-    pub(crate) fn new(live: &'a LiveHolders, mono: Mono) -> Self {
-        Self { live, mono, found: RefCell::default() }
+    pub(crate) fn new(live: &'a LiveHolders, checked: &'a BTreeSet<Bytes>, mono: Mono) -> Self {
+        Self { live, checked, mono, found: RefCell::default() }
     }
 
     /// Records the holder of a skipped key, if it is old enough to have expired.
@@ -51,6 +53,7 @@ impl<'a> SkippedHolders<'a> {
         let age = Duration::from_nanos(now.wall_nanos.saturating_sub(began.wall_nanos));
         if age >= EXPIRES_AFTER
             && found.len() < HOLDERS_MAX
+            && !self.checked.contains(&holder.id)
             && found.iter().all(|(_, known)| known.id != holder.id)
             && self.live.0.lock().get(&holder.id).is_none_or(|due| *due <= self.mono)
         {

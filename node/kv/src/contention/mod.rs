@@ -82,6 +82,8 @@ struct LockWaitState<'a> {
     waiting: Option<WaitGuard<'a>>,
     /// The number of finalized holders that a NOWAIT or SKIP LOCKED request has cleaned up.
     ended: usize,
+    /// The number of times that a SKIP LOCKED request has checked a batch of holders.
+    checks: usize,
 }
 
 /// Evaluates `batch` on `store` to completion. Dropping the future leaves the outcome of any
@@ -169,6 +171,7 @@ impl<'a> LockWaitState<'a> {
             deadline: None,
             waiting: None,
             ended: 0,
+            checks: 0,
         }
     }
 
@@ -200,13 +203,19 @@ impl<'a> LockWaitState<'a> {
         let Self { host, waiter, ended, .. } = *self;
         let push = async |(key, holder): &(Key, TxnMeta)| {
             let pushed = pin!(push::has_ended(host, waiter, (key, holder), ended));
-            matches!(select(pushed, host.sleep(CHECK_TIMEOUT)).await, Either::Left((true, _)))
+            match select(pushed, host.sleep(CHECK_TIMEOUT)).await {
+                Either::Left((has_ended, _)) => Some(has_ended),
+                Either::Right(_) => None,
+            }
         };
         let has_ended = join_all(holders.iter().map(push)).await;
-        let has_changed = has_ended.contains(&true);
+        let has_changed = has_ended.contains(&Some(true));
         self.ended += usize::from(has_changed);
-        let is_last = !has_changed || self.ended >= host.limits().nowait_cleanups;
-        let alive = holders.into_iter().zip(has_ended).filter(|(_, has_ended)| !has_ended);
+        self.checks += 1;
+        // A batch of live holders may hide an expired one, so only a timeout ends the checks early.
+        let has_stalled = !has_changed && has_ended.contains(&None);
+        let is_last = has_stalled || self.checks >= host.limits().nowait_cleanups;
+        let alive = holders.into_iter().zip(has_ended).filter(|(_, it)| *it != Some(true));
         evaluation.finish_check(alive.map(|((_, holder), _)| holder.id), is_last, host.mono());
     }
 

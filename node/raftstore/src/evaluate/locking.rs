@@ -52,9 +52,11 @@ impl<E: Engine> Evaluation<E> {
     /// Answers [`Progress::CheckHolders`] with the ids of those that still hold their locks. After
     /// the last check, the request skips any locked row.
     pub fn finish_check(&mut self, alive: impl Iterator<Item = Bytes>, is_last: bool, now: Mono) {
+        let alive = Vec::from_iter(alive);
         if let Some(replica) = &self.replica {
-            replica.live_holders.add(alive, now);
+            replica.live_holders.add(alive.iter().cloned(), now);
         }
+        self.checked_holders.extend(alive);
         self.checks_holders = !is_last;
         self.restart(now);
     }

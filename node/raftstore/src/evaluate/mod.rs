@@ -69,10 +69,12 @@ mod progress;
 mod response;
 mod timestamps;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 
+use bytes::Bytes;
 use crdb_concurrency::{LatchGuard, LockGuard};
 use crdb_keys::{Key, RangeId, Span, Timestamp};
 use crdb_proto::kv;
@@ -149,6 +151,8 @@ pub struct Evaluation<E: Engine> {
     lock_deadline: Option<(Key, Mono)>,
     /// Whether the request may still return [`Progress::CheckHolders`].
     checks_holders: bool,
+    /// The holders that those checks have found alive.
+    checked_holders: BTreeSet<Bytes>,
     stage: EvalStage<E>,
 }
 
@@ -185,6 +189,7 @@ impl<E: Engine> Evaluation<E> {
             lock_guard: None,
             lock_deadline: None,
             checks_holders: !writes,
+            checked_holders: BTreeSet::new(),
             stage: EvalStage::Start,
         }
     }
@@ -408,7 +413,7 @@ impl<E: Engine> Evaluation<E> {
                 Err(error) => self.storage_failure(&error),
             };
         }
-        let skipped = SkippedHolders::new(&replica.live_holders, now);
+        let skipped = SkippedHolders::new(&replica.live_holders, &self.checked_holders, now);
         let evaluated = self.evaluate(&replica, &guards, &chosen, snapshot, &skipped);
         let skipped = skipped.into_holders();
         match evaluated {

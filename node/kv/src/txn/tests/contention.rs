@@ -210,3 +210,24 @@ async fn skip_locked_skips_a_live_holder_and_removes_an_expired_one() {
         }
     }
 }
+
+#[tokio::test]
+async fn skip_locked_finds_an_expired_holder_behind_many_live_ones() {
+    let (wall, sender, client) = cluster();
+    let mut writer = client.begin(TxnOptions::default());
+    writer.put(key("z"), "1".into()).unwrap();
+    writer.commit().await.unwrap();
+    let _expired = begin_with_lock(&client, "z").await;
+    // More than one check covers. They are old enough to be checked, but have only just locked.
+    let mut live: Vec<_> = (0..100).map(|_| client.begin(TxnOptions::default())).collect();
+    wall.advance(Duration::from_secs(6));
+    for (n, txn) in live.iter_mut().enumerate() {
+        txn.read(vec![lock(&format!("k{n:03}"))], ReadOptions::default()).await.unwrap();
+    }
+    let mut wanted: Vec<_> = (0..100).map(|n| lock(&format!("k{n:03}"))).collect();
+    wanted.push(lock("z"));
+    let skip = ReadOptions { wait_policy: WaitPolicy::WaitSkip, ..ReadOptions::default() };
+    let mut found = client.begin(TxnOptions::default()).read(wanted, skip).await.unwrap();
+    assert_eq!(text(found.pop().unwrap()).as_deref(), Some("1"));
+    assert_eq!(sender.contention().pushes(PushOutcome::Alive), 100);
+}
