@@ -3,6 +3,7 @@
 
 use crdb_sql::{Datum, SqlState};
 
+use crate::access::{cluster, must};
 use crate::harness::{Cluster, block_on, run};
 
 /// Runs a statement and returns its SQLSTATE, or `None` if it succeeds.
@@ -159,6 +160,8 @@ fn long_flat_statements_do_not_overflow_the_stack() {
     let windows = |count| list(count, ", ", &|n| format!("lag(id, {n}) OVER ()"));
     for sql in [
         chain(1900),
+        format!("SELECT 1 FROM t WHERE ({0}) > ({0})", list(500, ", ", &|_| "id".to_owned())),
+        format!("SELECT 1 FROM t WHERE ({0}) > ({0})", list(5000, ", ", &|_| "id".to_owned())),
         format!(
             "DELETE FROM t WHERE (id, s) IN ({})",
             list(3000, ", ", &|n| format!("({n}, 'a')"))
@@ -184,11 +187,31 @@ fn long_flat_statements_do_not_overflow_the_stack() {
     }
     for sql in [
         chain(2100),
-        format!("SELECT 1 FROM t WHERE ({0}) > ({0})", list(500, ", ", &|_| "id".to_owned())),
         format!("EXPLAIN (FORMAT JSON) SELECT {} FROM t", windows(1000)),
         format!("SELECT {} FROM t", windows(2100)),
         format!("SELECT 1 FROM {}", list(50_000, ", ", &|n| format!("t t{n}"))),
     ] {
         assert_eq!(code(&sql), Some(SqlState::STATEMENT_TOO_COMPLEX), "{}", &sql[..80]);
+    }
+}
+
+#[test]
+fn wide_rows_compare_by_their_first_differing_field() {
+    const WIDTH: usize = 450;
+    let (_cluster, mut root) = cluster();
+    let ones = ["k"; WIDTH].join(", ");
+    for at in [0, 111, 112, 224, 225, WIDTH - 1] {
+        for (field, later, expected) in [
+            ("2", "0", "true true"),
+            ("0", "2", "false false"),
+            ("NULL", "2", "NULL NULL"),
+            ("1", "1", "false true"),
+        ] {
+            let other =
+                [vec!["1"; at], vec![field], vec![later; WIDTH - at - 1]].concat().join(",");
+            let shown = |op| format!("coalesce((({ones}) {op} ({other}))::TEXT, 'NULL')");
+            let query = format!("SELECT {} || ' ' || {} FROM t", shown("<"), shown("<="));
+            assert_eq!(must(&mut root, &query), [expected], "{field} at {at}");
+        }
     }
 }

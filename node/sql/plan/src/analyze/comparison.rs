@@ -10,8 +10,8 @@ use super::Analyzer;
 use super::raw::{Raw, SharedOperands, Typed, boolean};
 use super::scope::{Clause, Scope};
 
-/// The maximum number of fields in a row comparison such as `<`, which nests once for each.
-const ORDERED_FIELDS_MAX: usize = 100;
+/// The most fields of a row comparison such as `<` that become one chain, which nests for each.
+const CHAINED_FIELDS_MAX: usize = 100;
 
 pub(super) fn no_operator(name: &str, left: SqlType, right: SqlType, pos: ast::Pos) -> SqlError {
     SqlError::new(
@@ -119,27 +119,41 @@ impl Analyzer<'_> {
                 .with_position(pos.0));
         }
         let pairs: Vec<(Typed, Typed)> = left.into_iter().zip(right).collect();
-        if matches!(op, CmpOp::Eq | CmpOp::NotEq) {
-            let mut all = Vec::new();
-            for (l, r) in pairs {
-                all.push(self.compare(CmpOp::Eq, l, r, pos)?);
-            }
-            let equal = Raw::all_of(all).unwrap_or(Raw::Const(Datum::Bool(true)));
-            return Ok(if op == CmpOp::Eq { equal } else { Raw::Not(Box::new(equal)) });
+        match op {
+            CmpOp::Eq => self.equal_fields(pairs, pos),
+            CmpOp::NotEq => Ok(Raw::Not(Box::new(self.equal_fields(pairs, pos)?))),
+            _ => self.ordered_fields(pairs, op, pos),
         }
-        if pairs.len() > ORDERED_FIELDS_MAX {
-            let message =
-                format!("rows of more than {ORDERED_FIELDS_MAX} fields cannot be ordered");
-            return Err(
-                SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, message).with_position(pos.0)
-            );
+    }
+
+    fn equal_fields(&mut self, pairs: Vec<(Typed, Typed)>, pos: ast::Pos) -> Result<Raw> {
+        let mut all = Vec::new();
+        for (l, r) in pairs {
+            all.push(self.compare(CmpOp::Eq, l, r, pos)?);
         }
-        // a < c OR (a = c AND (b < d OR ..))
+        Ok(Raw::all_of(all).unwrap_or(Raw::Const(Datum::Bool(true))))
+    }
+
+    /// Expands a comparison such as `<` into `a < c OR (a = c AND (b < d OR ..))`.
+    fn ordered_fields(
+        &mut self,
+        mut pairs: Vec<(Typed, Typed)>,
+        op: CmpOp,
+        pos: ast::Pos,
+    ) -> Result<Raw> {
         let strict = match op {
             CmpOp::LtEq => CmpOp::Lt,
             CmpOp::GtEq => CmpOp::Gt,
             other => other,
         };
+        if pairs.len() > CHAINED_FIELDS_MAX {
+            // The same formula holds for the two halves, and keeps the depth logarithmic.
+            let back = pairs.split_off(pairs.len() / 2);
+            let front = self.ordered_fields(pairs.clone(), strict, pos)?;
+            let equal = self.equal_fields(pairs, pos)?;
+            let tail = Raw::And(Box::new(equal), Box::new(self.ordered_fields(back, op, pos)?));
+            return Ok(Raw::Or(Box::new(front), Box::new(tail)));
+        }
         let last = pairs.len() - 1;
         let mut result = None;
         for (i, (l, r)) in pairs.into_iter().enumerate().rev() {
