@@ -9,6 +9,9 @@ INSERT INTO t VALUES (1, 'one'), (2, 'two'), (3, NULL)
 -- A query with parameters, and one for each row.
 SELECT crdb_internal.execute('SELECT k, v FROM t WHERE k >= $1 ORDER BY k', 2)
 
+SELECT tablename, crdb_internal.execute('SELECT count(*) FROM ' || quote_ident(tablename))
+FROM pg_tables WHERE schemaname = 'public' ORDER BY 1
+
 SELECT name, crdb_internal.execute('SELECT count(*) FROM ' || quote_ident(name)) -> 'rows' -> 0
 FROM (VALUES ('t'), ('log')) tables (name)
 
