@@ -60,8 +60,7 @@ impl<'p> Bounds<'p> {
         partition: &Partition,
         row: usize,
     ) -> Result<FrameRows> {
-        let start = self.position(eval, partition, row, Side::Start)?;
-        let end = self.position(eval, partition, row, Side::End)?.max(start);
+        let Range { start, end } = self.span(eval, partition, row)?;
         let (excluded, kept) = match self.window.frame.exclusion {
             FrameExclusion::NoOthers => return Ok([start..end, 0..0, 0..0]),
             FrameExclusion::CurrentRow => (row..row + 1, 0..0),
@@ -70,6 +69,17 @@ impl<'p> Bounds<'p> {
         };
         let parts = [start..excluded.start, kept, excluded.end..end];
         Ok(parts.map(|part| part.start.clamp(start, end)..part.end.clamp(start, end)))
+    }
+
+    /// Returns the frame of `row` without its exclusion.
+    pub(super) fn span(
+        &self,
+        eval: &EvalCtx<'_>,
+        partition: &Partition,
+        row: usize,
+    ) -> Result<Range<usize>> {
+        let start = self.position(eval, partition, row, Side::Start)?;
+        Ok(start..self.position(eval, partition, row, Side::End)?.max(start))
     }
 
     /// Returns the position of the frame's first row, or the one after its last.

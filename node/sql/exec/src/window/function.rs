@@ -1,4 +1,4 @@
-//! Computes a window function for each row of a complete partition.
+//! Computes a window function for each row of a partition.
 
 use std::ops::Range;
 
@@ -14,7 +14,7 @@ use crate::ExecCtx;
 /// The source of a partition's output rows.
 pub(super) struct Evaluator<'p> {
     function: WindowFunction,
-    partition: Partition,
+    pub(super) partition: Partition,
     /// The number of rows that were returned.
     returned: usize,
     bounds: Bounds<'p>,
@@ -64,13 +64,36 @@ fn nth_row(rows: FrameRows, mut n: usize) -> Option<usize> {
 }
 
 impl<'p> Evaluator<'p> {
-    pub(super) fn new(ctx: &ExecCtx<'_>, window: &'p Window, partition: Partition) -> Result<Self> {
-        let bounds = Bounds::new(&ctx.eval(), window)?;
+    pub(super) fn new(ctx: &ExecCtx<'_>, window: &'p Window) -> Result<Self> {
+        let (bounds, partition) = (Bounds::new(&ctx.eval(), window)?, Partition::default());
         Ok(Self { function: window.function, partition, returned: 0, bounds, last: None })
     }
 
     pub(super) fn reserved_bytes(&self) -> usize {
         self.partition.bytes + self.last.as_ref().map_or(0, |last| last.bytes)
+    }
+
+    /// Whether further input cannot change the result of [`Self::next_row`].
+    pub(super) fn is_ready(&self, ctx: &ExecCtx<'_>) -> Result<bool> {
+        let (partition, row) = (&self.partition, self.returned);
+        if partition.is_complete() || !partition.has_row_in_memory() {
+            return Ok(partition.is_complete());
+        }
+        Ok(match self.function {
+            WindowFunction::Lag | WindowFunction::Lead => {
+                self.offset_row(row).is_none_or(|other| other < int(partition.len()))
+            }
+            function if function.needs_row_count() => false,
+            _ => self.bounds.span(&ctx.eval(), partition, row)?.end < partition.len(),
+        })
+    }
+
+    /// Returns the position that `lag` or `lead` reads, or `None` if its offset is NULL.
+    fn offset_row(&self, row: usize) -> Option<i64> {
+        let offset = self.partition.args(row).and_then(|args| args.get(1));
+        let Datum::Int(offset) = *offset.unwrap_or(&Datum::Int(1)) else { return None };
+        let is_lag = self.function == WindowFunction::Lag;
+        Some(int(row).saturating_add(if is_lag { offset.saturating_neg() } else { offset }))
     }
 
     /// Returns the next row with the function's value appended.
@@ -101,12 +124,7 @@ impl<'p> Evaluator<'p> {
                 return Ok(bucket.map_or(Datum::Null, |it| Datum::Int(int(it))));
             }
             WindowFunction::Lag | WindowFunction::Lead => {
-                let Datum::Int(offset) = *arg(row, 1).unwrap_or(&Datum::Int(1)) else {
-                    return Ok(Datum::Null);
-                };
-                let is_lag = self.function == WindowFunction::Lag;
-                let other =
-                    int(row).saturating_add(if is_lag { offset.saturating_neg() } else { offset });
+                let Some(other) = self.offset_row(row) else { return Ok(Datum::Null) };
                 let value = usize::try_from(other).ok().and_then(|other| arg(other, 0));
                 return Ok(value.or_else(|| arg(row, 2)).cloned().unwrap_or(Datum::Null));
             }

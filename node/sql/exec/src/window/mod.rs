@@ -14,7 +14,6 @@ use crdb_sql_plan::physical::{Window, WindowFunction};
 use crdb_value::{Result, Row};
 
 use self::function::Evaluator;
-use self::partition::Partition;
 use self::rank::RankOp;
 use super::ExecCtx;
 use super::batch::OutputBatch;
@@ -28,46 +27,68 @@ pub(super) fn operator<'p>(input: Op<'p>, window: &'p Window) -> Op<'p> {
             input: Some(input),
             window,
             pending: Vec::new().into_iter(),
-            filling: Partition::default(),
-            emitting: None,
+            next_first: None,
+            evaluator: None,
         }),
     }
 }
 
-/// The operator that buffers one partition at a time.
+/// The operator that buffers one partition at a time. It returns a row as soon as it has read all
+/// that the row's value depends on, so that a LIMIT can end the input early.
 struct WindowOp<'p> {
     /// The input, until it has ended.
     input: Option<Op<'p>>,
     window: &'p Window,
     /// Input rows that are not in a partition yet.
     pending: std::vec::IntoIter<Row>,
-    filling: Partition,
-    emitting: Option<Evaluator<'p>>,
+    /// The window keys and the values of the row that has ended the current partition.
+    next_first: Option<(Row, Row)>,
+    evaluator: Option<Evaluator<'p>>,
 }
 
 impl WindowOp<'_> {
-    /// Reads the input up to the end of the next partition.
-    async fn next_partition(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Partition>> {
-        loop {
-            for row in self.pending.by_ref() {
-                ctx.yield_budget.spend().await?;
-                let keys = self.window.keys.iter().map(|key| key.expr.eval(&ctx.eval(), &row));
-                let keys: Row = keys.collect::<Result<_>>()?;
-                let is_complete = self.filling.ends_before(self.window, &keys);
-                let complete = is_complete.then(|| std::mem::take(&mut self.filling));
-                self.filling.push(ctx, self.window, keys, row).await?;
-                if complete.is_some() {
-                    return Ok(complete);
+    fn has_pending(&self) -> bool {
+        self.next_first.is_some() || self.pending.len() > 0
+    }
+
+    /// Reads the next batch, or completes the last partition. Returns false if neither is left.
+    async fn read(&mut self, ctx: &mut ExecCtx<'_>) -> Result<bool> {
+        let Some(input) = &mut self.input else { return Ok(false) };
+        let buffered = self.evaluator.as_ref().map_or(0, |it| it.partition.len());
+        let wanted = if self.window.streams() { ctx.rows_wanted.max(buffered) } else { usize::MAX };
+        match input.next_wanting(ctx, wanted).await? {
+            Some(rows) => self.pending = rows.into_iter(),
+            None => {
+                self.input = None;
+                if let Some(evaluator) = &mut self.evaluator {
+                    evaluator.partition.finish(ctx).await?;
                 }
             }
-            let Some(input) = &mut self.input else {
-                return Ok(Some(std::mem::take(&mut self.filling)).filter(|it| it.len() > 0));
-            };
-            match input.next_unlimited(ctx).await? {
-                Some(rows) => self.pending = rows.into_iter(),
-                None => self.input = None,
-            }
         }
+        Ok(true)
+    }
+
+    /// Moves the pending rows to the current partition, up to its end.
+    async fn fill(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let window = self.window;
+        let partition = match &mut self.evaluator {
+            Some(evaluator) => &mut evaluator.partition,
+            none => &mut none.insert(Evaluator::new(ctx, window)?).partition,
+        };
+        if let Some((keys, row)) = self.next_first.take() {
+            partition.push(ctx, window, keys, row).await?;
+        }
+        for row in self.pending.by_ref() {
+            ctx.yield_budget.spend().await?;
+            let keys = window.keys.iter().map(|key| key.expr.eval(&ctx.eval(), &row));
+            let keys: Row = keys.collect::<Result<_>>()?;
+            if partition.ends_before(window, &keys) {
+                self.next_first = Some((keys, row));
+                return partition.finish(ctx).await;
+            }
+            partition.push(ctx, window, keys, row).await?;
+        }
+        Ok(())
     }
 }
 
@@ -76,19 +97,21 @@ impl Operator for WindowOp<'_> {
         Box::pin(async move {
             let mut out = OutputBatch::new(ctx);
             while !out.is_full() {
-                let Some(evaluator) = &mut self.emitting else {
-                    let Some(mut partition) = self.next_partition(ctx).await? else { break };
-                    partition.finish(ctx).await?;
-                    self.emitting = Some(Evaluator::new(ctx, self.window, partition)?);
-                    continue;
-                };
                 ctx.yield_budget.spend().await?;
-                match evaluator.next_row(ctx).await? {
-                    Some(row) => out.push(row)?,
-                    None => {
-                        ctx.release(evaluator.reserved_bytes());
-                        self.emitting = None;
+                if let Some(evaluator) = &mut self.evaluator
+                    && evaluator.is_ready(ctx)?
+                {
+                    match evaluator.next_row(ctx).await? {
+                        Some(row) => out.push(row)?,
+                        None => {
+                            ctx.release(evaluator.reserved_bytes());
+                            self.evaluator = None;
+                        }
                     }
+                } else if self.has_pending() {
+                    self.fill(ctx).await?;
+                } else if !out.rows.is_empty() || !self.read(ctx).await? {
+                    break;
                 }
             }
             Ok((!out.rows.is_empty()).then_some(out.rows))

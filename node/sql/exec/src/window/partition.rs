@@ -28,6 +28,7 @@ pub(super) struct Partition {
     groups: Vec<Group>,
     /// The window keys of the last row.
     last_keys: Row,
+    is_complete: bool,
     /// The memory that is reserved for the arguments and groups.
     pub(super) bytes: usize,
 }
@@ -83,8 +84,18 @@ impl Partition {
         ctx.spill(&mut self.writer, 0, &row).await.map(drop)
     }
 
-    /// Ends the input, so that the rows can be taken.
+    pub(super) fn is_complete(&self) -> bool {
+        self.is_complete
+    }
+
+    /// Whether the next row can be taken before the partition is complete.
+    pub(super) fn has_row_in_memory(&self) -> bool {
+        !self.rows.is_empty()
+    }
+
+    /// Ends the input, so that all rows can be taken.
     pub(super) async fn finish(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        self.is_complete = true;
         if !self.writer.is_empty() {
             self.reader = ctx.finish_run(std::mem::take(&mut self.writer)).await?.into_reader();
         }
@@ -94,7 +105,10 @@ impl Partition {
     /// Takes the next row.
     pub(super) async fn take_row(&mut self) -> Result<Option<Row>> {
         match self.rows.pop_front() {
-            Some(row) => Ok(Some(row)),
+            Some(row) => {
+                self.held.shrink(row_memory(&row));
+                Ok(Some(row))
+            }
             None => Ok(self.reader.next().await?.map(|entry| entry.row)),
         }
     }

@@ -26,7 +26,16 @@ impl<'p> RankOp<'p> {
 impl Operator for RankOp<'_> {
     fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
         Box::pin(async move {
-            let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
+            let wanted = match self.window.last_rank {
+                Some(last) if self.rank > last => return Ok(None),
+                // One more row shows the end. The batches grow if there are many ties.
+                Some(last) => usize::try_from(last.saturating_add(1).max(self.rows))
+                    .map_or(ctx.rows_wanted, |rows| rows.min(ctx.rows_wanted)),
+                None => ctx.rows_wanted,
+            };
+            let Some(mut rows) = self.input.next_wanting(ctx, wanted).await? else {
+                return Ok(None);
+            };
             for row in &mut rows {
                 ctx.yield_budget.spend().await?;
                 let keys: Row = self

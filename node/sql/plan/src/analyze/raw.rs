@@ -73,7 +73,7 @@ impl WindowCall {
         let Self { function, partitioning, order, filtered, frame } = self;
         let filter = args.pop_if(|_| filtered);
         let keys = split_sort_keys(&mut args, order);
-        Window { function, args, filter, keys, partitioning, frame }
+        Window { function, args, filter, keys, partitioning, frame, last_rank: None }
     }
 }
 

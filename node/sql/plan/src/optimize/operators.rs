@@ -6,13 +6,13 @@ use crdb_sql_expr::{Expr, SortKey};
 use crdb_value::stack::maybe_grow;
 use crdb_value::{Datum, Result, SqlError};
 
-use super::cost::{BUFFER, Cost, RESTART, ROW};
+use super::cost::{BUFFER, Cost, RESTART, ROW, float};
 use super::optimizer::Optimizer;
 use super::order::RowOrder;
 use super::planned::{Goal, Planned, position, positions};
 use crate::logical::scalar::{add_columns, is_leakproof, may_fail, reads, substitute};
 use crate::logical::{ColumnId, ColumnSet, Definition, Item, ItemKind, Node, Op, Source, Subplan};
-use crate::physical::{ApplyItem, ApplyKind, Plan, Window, WindowFunction};
+use crate::physical::{ApplyItem, ApplyKind, Plan, Window};
 
 /// Returns the leading keys that can be expressed without the computed `columns`.
 pub(super) fn keys_below(keys: &[SortKey], columns: &[Definition]) -> Vec<SortKey> {
@@ -212,10 +212,11 @@ impl Optimizer<'_> {
         input: &Node,
         goal: Goal<'_>,
     ) -> Result<Planned> {
-        let streams =
-            window.partitioning > 0 || matches!(window.function, WindowFunction::Ranking(_));
         let sorted = RowOrder::of(&window.keys).sorted_prefix(goal.order);
-        let fraction = if streams { goal.fraction_for(sorted) } else { 1.0 };
+        let mut fraction = if window.streams() { goal.fraction_for(sorted) } else { 1.0 };
+        if let Some(last) = window.last_rank {
+            fraction = fraction.min(float(last.max(1)) / self.estimator.rows(input));
+        }
         let below = Goal { order: &window.keys, fraction, ..goal };
         let planned = self.plan(input, below)?;
         let mut planned = self.sorted(planned, below)?;

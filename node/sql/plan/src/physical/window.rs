@@ -17,6 +17,24 @@ pub struct Window {
     /// The number of leading `keys` that come from PARTITION BY.
     pub partitioning: usize,
     pub frame: Frame,
+    /// The largest value of a ranking without partitions whose rows are needed.
+    pub last_rank: Option<i64>,
+}
+
+impl Window {
+    /// Whether it can return rows before its input has ended.
+    pub fn streams(&self) -> bool {
+        match self.function {
+            _ if self.partitioning > 0 => true,
+            WindowFunction::Ranking(_) | WindowFunction::Lag | WindowFunction::Lead => true,
+            function => {
+                let has_order = self.frame.units == FrameUnits::Rows || !self.keys.is_empty();
+                has_order
+                    && self.frame.end != FrameBound::UnboundedFollowing
+                    && !function.needs_row_count()
+            }
+        }
+    }
 }
 
 /// A window function.
@@ -35,6 +53,11 @@ pub enum WindowFunction {
 }
 
 impl WindowFunction {
+    /// Whether its values depend on the size of the partition.
+    pub fn needs_row_count(self) -> bool {
+        matches!(self, Self::PercentRank | Self::CumeDist | Self::Ntile)
+    }
+
     /// Looks up a function that requires an OVER clause.
     pub fn named(name: &str) -> Option<Self> {
         Some(match name {

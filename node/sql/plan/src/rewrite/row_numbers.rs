@@ -1,4 +1,4 @@
-//! The limit that a condition on `row_number()` puts on the input of its window.
+//! The limit that a condition on a ranking function puts on the input of its window.
 
 use crdb_sql_expr::{CmpOp, Expr};
 use crdb_value::Datum;
@@ -12,15 +12,20 @@ pub(super) fn limit(query: &mut Query, _: &mut ColumnIds) {
     query.rewrite_up(&mut |node| {
         let Node::Unary(Op::Filter(conditions), input) = node else { return };
         let Node::Unary(Op::Window(id, window), rows) = &mut **input else { return };
-        let is_row_number = window.function == WindowFunction::Ranking(Ranking::RowNumber);
+        let WindowFunction::Ranking(ranking) = window.function else { return };
         let last = conditions.iter().filter_map(|it| last_number(it, *id)).min();
-        if let Some(last) = last.filter(|_| is_row_number && window.partitioning == 0)
+        if let Some(last) = last.filter(|_| window.partitioning == 0)
             && !window.keys.iter().any(|key| key.expr.is_volatile())
             && !conditions.iter().any(Expr::is_volatile)
             && !rows.is_volatile()
             && !rows.has_locks()
         {
-            rows.update(|rows| rows.then(Op::Sort(window.keys.clone())).limited(last.max(0)));
+            if ranking == Ranking::RowNumber {
+                rows.update(|rows| rows.then(Op::Sort(window.keys.clone())).limited(last.max(0)));
+            } else {
+                // Ties make the number of rows unknown.
+                window.last_rank = Some(last);
+            }
         }
     });
 }
@@ -33,5 +38,9 @@ fn last_number(condition: &Expr, id: ColumnId) -> Option<i64> {
         (Expr::Const(Datum::Int(value)), Expr::Column(it)) if *it == id => (op.swapped(), value),
         _ => return None,
     };
-    matches!(op, CmpOp::Lt | CmpOp::LtEq | CmpOp::Eq).then_some(*value)
+    match op {
+        CmpOp::Lt => Some(value.saturating_sub(1)),
+        CmpOp::LtEq | CmpOp::Eq => Some(*value),
+        _ => None,
+    }
 }
