@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crdb_sql_expr::{CmpOp, Expr, SortKey};
-use crdb_value::{Datum, Result, SqlError};
+use crdb_value::{Datum, Result, SqlError, SqlType};
 
 use super::cost::{BUFFER, Cost, ROW};
 use super::graph::{Graph, Input, Inputs, Step};
@@ -320,8 +320,13 @@ impl Search<'_, '_, '_> {
         } else if self.optimizer.settings.is_enabled && !input.kind().keeps_right() {
             wanted.extend((!keys.is_empty()).then(|| (keys.clone(), true)));
             wanted.extend(keys.iter().filter(|_| keys.len() > 1).map(|key| (vec![*key], true)));
-            let is_by_row =
-                keys.len() < step.on.len() || input.kind().tests_existence() && !keys.is_empty();
+            // A value of a wider type gives a range of such a column, and not a key.
+            let is_widened = self.graph.listed(&keys).filter_map(|it| it.key_for(at)).any(|key| {
+                matches!(key.right.0, Expr::Cast { from: SqlType::Date | SqlType::Timestamp, .. })
+            });
+            let is_by_row = is_widened
+                || keys.len() < step.on.len()
+                || input.kind().tests_existence() && !keys.is_empty();
             let has_subqueries = input.join.is_some_and(|it| it.subquery_filter.is_some());
             wanted.extend((is_by_row && !has_subqueries).then(|| (step.on.clone(), false)));
         }

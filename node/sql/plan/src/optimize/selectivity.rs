@@ -12,7 +12,7 @@ use crdb_value::{Category, Datum, SqlType, TypeSpec};
 use super::cost::float;
 use crate::logical::ColumnId;
 use crate::logical::scalar::reads;
-use crate::physical::Padding;
+use crate::physical::{Padding, required_prefix};
 
 /// The assumed rows of a table without statistics, and of a source that is not a table.
 pub(super) const DEFAULT_ROWS: f64 = 1000.0;
@@ -290,6 +290,7 @@ impl<'a> Estimator<'a> {
                     }
                 }
             }
+            e if required_prefix(e).is_some() => EQUAL_SHARE,
             _ => OTHER_SHARE,
         }
     }

@@ -1,10 +1,12 @@
-//! The bounds on an index key that follow from conditions: from comparisons, row comparisons, LIKE
+//! The bounds on an index key that follow from conditions: from comparisons, row comparisons,
 //! patterns, and comparisons of a date or a timestamp with another type.
 
 use crdb_sql_expr::func::Builtin;
 use crdb_sql_expr::{CmpOp, EvalCtx, Expr, FuncRef};
 use crdb_value::cast::to_local;
 use crdb_value::{Datum, SqlType};
+
+use super::prefix::required_prefix;
 
 /// The maximum number of OR branches that a row comparison is recognized in.
 const BRANCHES: usize = 64;
@@ -62,14 +64,19 @@ impl Bound {
         bounds.into_iter().filter_map(|(op, value)| Self::new(op, value, *descending)).collect()
     }
 
+    /// Returns the bounds that follow from an OR. `others` are further conditions that hold.
+    pub(super) fn of_or(condition: &Expr, others: &[Expr], key: &[KeyExpr]) -> Vec<Self> {
+        let found = [true, false].map(|it| Self::of_row(condition, others, key, it));
+        // A bound that other conditions give alone says nothing about this one.
+        let is_new = |bound: &Self| {
+            bound.values.len() > 1 || Self::of_row(condition, &[], key, bound.is_start).is_some()
+        };
+        found.into_iter().flatten().filter(is_new).collect()
+    }
+
     /// Returns the bound that follows from an OR which compares several columns in their order, as
-    /// in `a > 1 OR (a = 1 AND b > 2)`. `others` are further conditions that hold.
-    pub(super) fn of_row(
-        condition: &Expr,
-        others: &[Expr],
-        key: &[KeyExpr],
-        is_start: bool,
-    ) -> Option<Self> {
+    /// in `a > 1 OR (a = 1 AND b > 2)`.
+    fn of_row(condition: &Expr, others: &[Expr], key: &[KeyExpr], is_start: bool) -> Option<Self> {
         let plain = others.iter().filter(|it| matches!(it, Expr::Compare(..)));
         // The branches that are still undecided, given the values so far.
         let mut open: Vec<Vec<&Expr>> = vec![[condition].into_iter().chain(plain).collect()];
@@ -120,19 +127,12 @@ fn split_at_or(mut conjuncts: Vec<&Expr>) -> Vec<Vec<&Expr>> {
     branches.map(|branch| [branch.and_operands(), conjuncts.clone()].concat()).collect()
 }
 
-/// Returns the bounds that follow from `column LIKE 'prefix%'`.
+/// Returns the bounds that follow from a condition such as `column LIKE 'prefix%'`.
 fn pattern_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
-    let Expr::Call(function, args) = condition else { return Vec::new() };
-    let [value, Expr::Const(Datum::Text(pattern)), Expr::Const(Datum::Text(escape))] =
-        args.as_slice()
+    let Some((_, mut prefix)) = required_prefix(condition).filter(|(text, _)| *text == column)
     else {
         return Vec::new();
     };
-    if function.0.name != "like" || value != column {
-        return Vec::new();
-    }
-    let is_literal = |c: &char| !matches!(c, '%' | '_') && !escape.contains(*c);
-    let mut prefix: String = pattern.chars().take_while(is_literal).collect();
     let mut bounds = vec![(CmpOp::GtEq, Expr::Const(Datum::text(prefix.as_str())))];
     let Some(last) = prefix.pop() else { return Vec::new() };
     // Strings compare by their UTF-8 bytes, which is the order of code points.

@@ -42,8 +42,10 @@ pub struct Constraint {
     parts: Vec<KeyPart>,
     /// The bounds on the columns after `parts`. The narrowest ones count.
     bounds: Vec<Bound>,
-    /// Whether the column after `parts` must not be NULL, which any bound also implies.
+    /// Whether the column after `parts` must not be NULL, which a bound implies by default.
     excludes_null: bool,
+    /// Whether that column may be NULL despite the bounds, as in `a > 1 OR a IS NULL`.
+    includes_null: bool,
 }
 
 /// The part that a condition has in a constraint.
@@ -80,6 +82,13 @@ fn null_boundary(prefix: &[u8], column: KeyColumn) -> Vec<u8> {
 }
 
 impl Lane {
+    /// Returns the lane of the keys under `prefix` in which `column` is NULL.
+    fn of_nulls(prefix: &[u8], column: KeyColumn) -> Self {
+        let mut null = prefix.to_vec();
+        encode_key_datum(&mut null, &Datum::Null, column.descending);
+        Self { span: layout::prefix_span(&null), prefix_bytes: prefix.len() }
+    }
+
     /// Cuts the lane between the NULLs and the other values of `column`, which follows the prefix.
     pub(super) fn split_at_nulls(&self, column: KeyColumn) -> (Option<Self>, Option<Self>) {
         let Span { start, end } = &self.span;
@@ -190,6 +199,7 @@ impl Constraint {
 
     fn add_bounds(&mut self, key: &[KeyExpr], conditions: &[Expr], uses: &mut [ConditionUse]) {
         let Some(first) = key.first() else { return };
+        let (is_null, mut nullable_bounds) = (Expr::IsNull(Box::new(first.0.clone()), false), 0);
         for (condition, used) in conditions.iter().zip(uses) {
             let known = self.bounds.len();
             if let Some(bound) = Bound::exact(condition, first) {
@@ -202,22 +212,21 @@ impl Constraint {
                     self.excludes_null = true;
                     *used = self.condition_use(true);
                 }
-                Expr::Or(..) => {
-                    let found =
-                        [true, false].map(|it| Bound::of_row(condition, conditions, key, it));
-                    // A bound that other conditions give alone says nothing about this one.
-                    let is_new = |bound: &Bound| {
-                        bound.values.len() > 1
-                            || Bound::of_row(condition, &[], key, bound.is_start).is_some()
-                    };
-                    self.bounds.extend(found.into_iter().flatten().filter(is_new));
+                Expr::Or(..) if condition.or_operands().contains(&&is_null) => {
+                    let others = condition.or_operands().into_iter().filter(|it| **it != is_null);
+                    let others = Expr::any_of(others.cloned());
+                    self.bounds.extend(others.iter().flat_map(|it| Bound::of_or(it, &[], key)));
+                    nullable_bounds += self.bounds.len() - known;
                 }
+                Expr::Or(..) => self.bounds.extend(Bound::of_or(condition, conditions, key)),
                 _ => self.bounds.extend(Bound::implied(condition, first)),
             }
             if self.bounds.len() > known {
                 *used = ConditionUse::Narrows;
             }
         }
+        self.includes_null =
+            nullable_bounds > 0 && nullable_bounds == self.bounds.len() && !self.excludes_null;
     }
 
     /// Returns the slot whose rows give some of the listed values.
@@ -337,10 +346,17 @@ impl Constraint {
         let (prefixes, is_exact) = self.prefixes(space, ctx)?;
         let rest =
             space.columns().get(self.parts.len()..).filter(|_| is_exact && self.has_bounds());
+        let nullable = rest.filter(|_| self.includes_null).and_then(<[_]>::first);
+        let mut lanes: Vec<Lane> = nullable
+            .into_iter()
+            .flat_map(|column| prefixes.iter().map(|prefix| Lane::of_nulls(prefix, *column)))
+            .collect();
+        lanes.sort();
+        lanes.dedup();
         let limits = match rest {
-            // A NULL bound matches no row.
+            // A NULL bound matches no value.
             Some(columns) => match self.limits(columns, ctx)? {
-                None => return Ok((Vec::new(), true)),
+                None => return Ok((lanes, true)),
                 limits => limits,
             },
             None => None,
@@ -358,7 +374,7 @@ impl Constraint {
             };
             Some(Lane { span, prefix_bytes })
         };
-        let mut lanes: Vec<Lane> = prefixes.into_iter().filter_map(lane).collect();
+        lanes.extend(prefixes.into_iter().filter_map(lane));
         lanes.sort();
         lanes.dedup();
         Ok((lanes, is_exact))

@@ -9,6 +9,7 @@ mod implication;
 mod key_space;
 mod lookup;
 mod padding;
+mod prefix;
 mod prepared;
 mod profile;
 mod program;
@@ -29,6 +30,7 @@ pub(crate) use implication::implies;
 pub(crate) use key_space::{IndexPlan, KeySpace};
 pub use lookup::KeyLookup;
 pub(crate) use padding::Padding;
+pub(crate) use prefix::required_prefix;
 pub use prepared::{
     CachedPlan, Column, Fingerprint, ParameterUse, PlanSettings, PlanTables, Prepared,
     UnnamedStatement,

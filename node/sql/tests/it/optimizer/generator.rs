@@ -11,6 +11,18 @@ const COLUMNS: [&str; 4] = ["id", "a", "b", "c"];
 const TABLES: &[&str] = &["t0", "t1", "t2"];
 const COMPARISONS: &[&str] = &["=", "=", "<", "<=", ">", ">=", "<>"];
 const DIRECTIONS: &[&str] = &["", "", "", "DESC", "NULLS FIRST", "DESC NULLS LAST"];
+const PEER_FRAMES: &[&str] = &[
+    "",
+    "RANGE BETWEEN 1 PRECEDING AND 1 FOLLOWING",
+    "GROUPS BETWEEN 1 FOLLOWING AND 2 FOLLOWING",
+    "GROUPS 1 PRECEDING EXCLUDE TIES",
+];
+const ROW_FRAMES: &[&str] = &[
+    "ROWS 2 PRECEDING",
+    "ROWS BETWEEN 2 PRECEDING AND 1 PRECEDING EXCLUDE GROUP",
+    "ROWS BETWEEN CURRENT ROW AND 2 FOLLOWING",
+    "ROWS BETWEEN 1 FOLLOWING AND UNBOUNDED FOLLOWING",
+];
 
 /// The aliases that an expression may refer to.
 type Scope = Vec<String>;
@@ -153,6 +165,7 @@ impl Generator {
                 items[3] = format!("rank() OVER (PARTITION BY {} ORDER BY {})", items[0], items[1])
             }
             8 => items[3] = format!("row_number() OVER (ORDER BY {})", items[..3].join(", ")),
+            9 => items[3] = self.window(&items[..3]),
             5..8 => {
                 let all = [own.as_slice(), outer].concat();
                 (items[2], items[3]) = (self.scalar(0, &all), self.scalar(depth, &all));
@@ -162,6 +175,21 @@ impl Generator {
         let items: Vec<_> =
             items.iter().zip(COLUMNS).map(|(e, name)| format!("{e} AS {name}")).collect();
         format!("SELECT {prefix} {} FROM {from} {filter} {suffix}", items.join(", "))
+    }
+
+    /// Draws a window function over the other columns, whose equal rows it cannot tell apart.
+    fn window(&mut self, columns: &[String]) -> String {
+        let (all, first, last) = (columns.join(", "), &columns[0], &columns[2]);
+        let partition =
+            if self.one_in(2) { format!("PARTITION BY {first}") } else { String::new() };
+        let function = self.pick(&["sum", "count", "min"]);
+        let (call, order, frame) = match self.rng.random_range(0..4) {
+            0 => (self.pick(&["rank()", "dense_rank()"]).to_owned(), last, ""),
+            1 => (format!("{}({last}, 2)", self.pick(&["lag", "lead"])), &all, ""),
+            2 => (format!("{function}({first})"), last, self.pick(PEER_FRAMES)),
+            _ => (format!("{function}({last})"), &all, self.pick(ROW_FRAMES)),
+        };
+        format!("({call} OVER ({partition} ORDER BY {order} {frame}))::bigint")
     }
 
     fn aggregate(&mut self, scope: &Scope) -> String {
@@ -301,6 +329,12 @@ impl Generator {
                 self.value(),
                 self.value()
             ),
+            12 => {
+                let (value, next) = (self.value(), self.condition(0, scope));
+                format!(
+                    "({column} {op} {value} OR {column} = {value} AND {next} OR {column} IS NULL)"
+                )
+            }
             6 | 7 => format!("{column} {op} {}", self.scalar(depth, scope)),
             8 | 9 if depth > 0 => {
                 format!("{not} EXISTS (SELECT 1 {})", self.subquery(depth, scope).0)

@@ -49,6 +49,36 @@ const QUERIES: &[(u64, &str)] = &[
         "SELECT * FROM (SELECT id, row_number() OVER (ORDER BY created) n FROM orders) s
           WHERE n BETWEEN 11 AND 20",
     ),
+    (10, "SELECT id, lag(total) OVER (ORDER BY id) FROM orders ORDER BY id LIMIT 10"),
+    (12, "SELECT id, lead(id, 2) OVER (ORDER BY created) FROM orders ORDER BY created LIMIT 10"),
+    (11, "SELECT id, sum(total) OVER (ORDER BY id) FROM orders ORDER BY id LIMIT 10"),
+    (
+        11,
+        "SELECT id, count(*) OVER (PARTITION BY customer) FROM orders ORDER BY customer LIMIT 10",
+    ),
+    (11, "SELECT * FROM (SELECT id, rank() OVER (ORDER BY created) n FROM orders) s WHERE n <= 10"),
+    (
+        11,
+        "SELECT * FROM (SELECT dense_rank() OVER (ORDER BY customer) n FROM orders) s WHERE n < 3",
+    ),
+    (3, "SELECT * FROM orders a JOIN orders b ON b.day = a.created WHERE a.id = 48"),
+    (11, "SELECT id FROM customers WHERE email ~ '^c37'"),
+    (11, "SELECT id FROM customers WHERE email SIMILAR TO 'c37[0-9]'"),
+    (11, "SELECT id FROM customers WHERE starts_with(email, 'c37')"),
+    (
+        12,
+        "SELECT id FROM orders WHERE (shipped, id) > (300, 1000) ORDER BY shipped, id LIMIT 10",
+    ),
+    (
+        12,
+        "SELECT id FROM orders WHERE (shipped, id) < (300, 1000)
+          ORDER BY shipped DESC, id DESC LIMIT 10",
+    ),
+    (
+        12,
+        "SELECT id FROM orders WHERE shipped > 300 OR shipped = 300 AND id > 1000 OR shipped IS NULL
+          ORDER BY shipped, id LIMIT 10",
+    ),
     (12, "SELECT id FROM orders ORDER BY created DESC, total, id LIMIT 10"),
     (
         10,
