@@ -101,3 +101,27 @@ SELECT string_agg(DISTINCT c, ',' ORDER BY c) FROM padded
 SELECT NULL IN (NULL, 1), 1 IN (NULL, 1), 2 IN (NULL, 1)
 
 SELECT '2' * interval '1 day', interval '1 day' / '2'
+
+-- A condition that reads no row guards the keys of a scan, and a correlation the values of an IN.
+
+CREATE TABLE guarded (id INT PRIMARY KEY, kind INT, s TEXT)
+
+INSERT INTO guarded VALUES (1, 1, '1'), (2, 1, '2'), (3, 9, 'none')
+
+PREPARE by_key (INT) AS SELECT id FROM guarded WHERE $1 <> 0 AND id = 2 / $1
+
+EXECUTE by_key (0)
+
+EXECUTE by_key (1)
+
+PREPARE by_union (INT) AS UPDATE guarded SET s = s WHERE $1 <> 0 AND (id > 2 / $1 OR id = 1 / $1)
+
+EXECUTE by_union (0)
+
+EXECUTE by_union (1)
+
+SELECT n FROM generate_series(1, 2) n WHERE n IN (SELECT s::int FROM guarded WHERE kind = n)
+
+SELECT n FROM generate_series(1, 2) n WHERE n NOT IN (SELECT s::int FROM guarded WHERE kind = n)
+
+SELECT n FROM generate_series(1, 2) n WHERE 2 IN (SELECT s::int FROM guarded WHERE kind = n)

@@ -264,6 +264,7 @@ impl<'p> ScanOp<'p> {
 
     async fn start(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let mut spans = match (self.narrowed.take(), &self.scan.access) {
+            _ if self.scan.is_ruled_out(&ctx.eval()) => Vec::new(),
             (Some(spans), _) => spans,
             (None, Access::Union(branches)) => {
                 Box::pin(union_keys(ctx, self.scan, branches)).await?

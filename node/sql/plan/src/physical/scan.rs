@@ -74,6 +74,8 @@ pub struct Scan {
     pub local_spans: Arc<[Span]>,
     /// The residual condition, checked on each row.
     pub filter: Option<Expr>,
+    /// The parts of `filter` that read no row. If one is not true, there is nothing to scan.
+    pub(crate) one_time_filter: Vec<Expr>,
     pub order: ScanOrder,
     /// The maximum number of rows that the operators above consume.
     pub limit: Option<Expr>,
@@ -105,6 +107,7 @@ impl Scan {
             partition_constraint: None,
             local_spans: Arc::default(),
             filter: None,
+            one_time_filter: Vec::new(),
             order: ScanOrder::default(),
             limit: None,
             needs_one_row_per_span: false,
@@ -158,9 +161,17 @@ impl Scan {
             && self.constraint.is_single_key(space)
     }
 
+    /// Whether a condition rejects every row. The spans must then not be computed, because it may
+    /// guard their values, as in `$1 <> 0 AND id = 10 / $1`.
+    pub fn is_ruled_out(&self, ctx: &EvalCtx<'_>) -> bool {
+        // An error is left to the filter, which raises it only for a row that reaches it.
+        self.one_time_filter.iter().any(|it| matches!(it.eval_bool(ctx, &[]), Ok(false)))
+    }
+
     /// Returns the key if the scan is a point lookup in the primary index without a LIMIT.
     pub fn point(&self, ctx: &EvalCtx<'_>) -> Result<Option<Point>> {
         match (&self.access, &self.limit) {
+            _ if self.is_ruled_out(ctx) => Ok(Some(Point::NoRow)),
             (Access::Primary, None) if !self.may_find_hidden_lock_target() => {
                 self.constraint.point(&self.table, ctx)
             }
@@ -238,6 +249,8 @@ impl Scan {
             conditions.splice(0..0, guards);
         }
         conditions.iter().for_each(|it| self.need_columns_of(it));
+        self.one_time_filter =
+            conditions.iter().filter(|it| it.is_row_independent()).cloned().collect();
         self.filter = Expr::all_of(conditions);
     }
 

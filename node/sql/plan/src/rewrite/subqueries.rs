@@ -129,7 +129,12 @@ fn existence_test(
         SubqueryKind::Scalar | SubqueryKind::Array(_) => return None,
     };
     let mut right = Decorrelator::new(input, ids).separate(node)?;
-    right.conditions.extend(tests);
+    // As a key of the join, a value would also be computed for rows that no outer row asks for.
+    let guard = right.conditions.first().filter(|_| values.iter().any(may_fail)).cloned();
+    match guard.filter(|_| !tests.is_empty()) {
+        Some(guard) => right.conditions.extend(Expr::all_of([guard].into_iter().chain(tests))),
+        None => right.conditions.extend(tests),
+    }
     Some((if must_match { JoinKind::Semi } else { JoinKind::Anti }, right))
 }
 
