@@ -97,6 +97,8 @@ crdb_settings::limits! {
         pub batch_bytes: usize = 1 << 20, min 1;
         /// The time slice after which a statement yields to other tasks.
         pub time_slice: Duration = Duration::from_millis(1), min Duration::from_millis(1);
+        /// The time after which planning starts again on a thread that other tasks do not need.
+        pub planning_slice: Duration = Duration::from_millis(20), min Duration::ZERO;
         /// The number of rows after which a statement yields even if its time slice has not ended.
         pub slice_rows: usize = 10_000, min 1;
         /// The row limit of one scan request.

@@ -18,6 +18,7 @@
 #![allow(missing_docs, reason = "only the SQL layer uses this crate; its API is `crdb-sql`")]
 
 pub mod analyze;
+pub mod interrupt;
 mod logical;
 pub mod named;
 mod optimize;

@@ -8,6 +8,7 @@ use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_sql_catalog::{CatalogData, Object, Rights, VirtualDesc};
 use crdb_sql_expr::Env;
 use crdb_sql_plan::analyze::{AnalysisContext, Params, SystemSchema};
+use crdb_sql_plan::interrupt::Interrupt;
 use crdb_sql_plan::named::{CursorList, NamedStatements};
 use crdb_sql_plan::physical::Column;
 use crdb_sqlfront::ast::Show;
@@ -96,6 +97,7 @@ impl SessionInfo {
             tables: &*self.tables,
             statements: &self.effects.statements,
             stores: &*self.node.stores,
+            interrupt: Interrupt::never(),
         }
     }
 

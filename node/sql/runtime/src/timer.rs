@@ -17,6 +17,11 @@ pub trait Timer: Send + Sync + 'static {
         self.yield_now()
     }
 
+    /// Runs long synchronous work, while another thread takes over the tasks of this one.
+    fn run_blocking(&self, work: &mut dyn FnMut()) {
+        work();
+    }
+
     /// Returns a future that completes after other ready tasks have run. The default works on any
     /// executor; a runtime can override it to also poll its sockets and timers.
     fn yield_now(&self) -> BoxFuture<'static, ()> {

@@ -39,6 +39,7 @@ mod nested;
 mod open_result;
 mod plan_cache_mode;
 mod plan_run;
+mod planning;
 mod prepare;
 mod ranges;
 mod relocate;

@@ -4,7 +4,6 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-use crdb_sql_plan::analyze;
 use crdb_sql_plan::analyze::Analyzed;
 use crdb_sql_plan::physical::{
     CachedPlan, Column, ParameterUse, PlanTables, Prepared, StatementPlan,
@@ -163,14 +162,8 @@ impl Session {
         given: &[Option<SqlType>],
     ) -> Result<Prepared> {
         let placeholders = usize::from(parsed.placeholders);
-        let Analyzed { plan, columns, params, tables, parameters } = analyze::analyze(
-            self.info.analysis(),
-            snapshot,
-            &parsed.statement,
-            placeholders,
-            given,
-            None,
-        )?;
+        let Analyzed { plan, columns, params, tables, parameters } =
+            self.plan_statement(snapshot, &parsed.statement, (placeholders, given), None)?;
         let columns = match (&parsed.statement, columns) {
             (Statement::Show(show), _) => Some(show_columns(show)?),
             (Statement::Backup(statement), _) => backup_columns::columns(statement),
@@ -222,9 +215,9 @@ impl Session {
         }
         prepared.custom_plans.fetch_add(1, Ordering::Relaxed);
         let given: Vec<_> = prepared.param_types.iter().copied().map(Some).collect();
-        let (info, statement) = (self.info.analysis(), &prepared.parsed.statement);
+        let statement = &prepared.parsed.statement;
         let analyzed =
-            analyze::analyze(info, snapshot, statement, given.len(), &given, Some(values))?;
+            self.plan_statement(snapshot, statement, (given.len(), &given), Some(values))?;
         // The privileges and locks remain those of the generic plan, which cover every value.
         let CachedPlan { version, settings, tables, parameters, statement: _ } = generic;
         let (settings, tables) = (Arc::clone(settings), tables.clone());

@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use crdb_sql::{ExecResult, Limits, Session, SqlError, SqlState};
 
-use crate::harness::{Cluster, block_on, run};
+use crate::harness::{Cluster, block_on, rows, run};
 
 /// The number of rows after which a statement yields in these tests.
 const SLICE_ROWS: usize = 32;
@@ -160,4 +161,24 @@ fn a_copy_yields_while_it_parses_lines() {
     drop(taking);
     let result = block_on(session.copy_done(copying, &flag));
     assert_eq!(result.unwrap_err().code, SqlState::QUERY_CANCELED);
+}
+
+#[test]
+fn long_planning_ends_at_a_cancellation_and_at_the_transaction_timeout() {
+    let limits = Limits { planning_slice: Duration::ZERO, ..Limits::default() };
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| local);
+    let mut session = session_with_rows(&cluster);
+    let query = Arc::new(crdb_sqlfront::parse("SELECT * FROM t").unwrap().remove(0));
+    let error = |session: &mut Session| {
+        block_on(session.prepare(&query, &[])).err().map(|it| it.message.to_string())
+    };
+    assert_eq!(error(&mut session), None);
+
+    session.cancel_flag().cancel();
+    assert_eq!(error(&mut session).unwrap(), "canceling statement due to user request");
+    session.cancel_flag().reset();
+
+    block_on(rows(&mut session, "SET transaction_timeout = '1s'; BEGIN"));
+    cluster.advance(Duration::from_secs(2));
+    assert_eq!(error(&mut session).unwrap(), "canceling statement due to transaction timeout");
 }

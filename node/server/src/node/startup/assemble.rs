@@ -418,6 +418,13 @@ impl Timer for TokioTimer {
         Box::pin(tokio::task::yield_now())
     }
 
+    fn run_blocking(&self, work: &mut dyn FnMut()) {
+        match tokio::runtime::Handle::current().runtime_flavor() {
+            tokio::runtime::RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+            _ => work(),
+        }
+    }
+
     fn yield_to_foreground(&self) -> BoxFuture<'static, ()> {
         let admitted = self.admission.admit();
         Box::pin(async {

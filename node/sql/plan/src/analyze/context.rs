@@ -8,6 +8,7 @@ use crdb_sql_expr::Env;
 use crdb_sqlfront::ast::Show;
 use crdb_value::{Datum, Result, SqlType};
 
+use crate::interrupt::Interrupt;
 use crate::named::NamedStatements;
 use crate::physical::Column;
 
@@ -28,6 +29,7 @@ pub struct AnalysisContext<'a> {
     pub statements: &'a NamedStatements,
     /// The cluster's stores, whose localities decide which partitions are local.
     pub stores: &'a ListStores,
+    pub interrupt: &'a Interrupt,
 }
 
 /// A function that returns the cluster's stores.

@@ -26,6 +26,9 @@ pub(super) fn comparison(op: &BinaryOp) -> Option<CmpOp> {
     })
 }
 
+/// The number of subexpressions between two checks of the interrupt.
+const TERMS_PER_CHECK: usize = 32;
+
 /// Returns the spelling of a built-in operator as a static string.
 fn operator_name(op: &BinaryOp) -> Option<&'static str> {
     op::NAMES.split(' ').find(|it| *it == op.as_str())
@@ -40,6 +43,9 @@ impl Analyzer<'_> {
         clause: Clause,
     ) -> Result<Typed> {
         self.terms += 1;
+        if self.terms.is_multiple_of(TERMS_PER_CHECK) {
+            self.info.interrupt.check()?;
+        }
         let typed = crdb_value::stack::maybe_grow(|| self.expr_inner(scope, e, clause))?;
         Ok(self.fold(typed))
     }

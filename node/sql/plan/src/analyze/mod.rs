@@ -241,6 +241,10 @@ pub fn analyze(
     if placeholders > 0 && matches!(plan, StatementPlan::Utility) {
         analyzer.utility_params(statement)?;
     }
+    // A step that tolerates errors may have dropped this one.
+    if info.interrupt.was_raised() {
+        info.interrupt.check()?;
+    }
     let params = analyzer
         .params
         .iter()

@@ -2,8 +2,8 @@
 
 use crdb_value::Result;
 
-use super::Analyzer;
 use super::raw::Raw;
+use super::{AnalysisContext, Analyzer};
 use crate::logical::{ColumnId, ItemKind, Node, Query, Slot, Subplan};
 use crate::optimize::{PlannedQuery, Settings, plan_items, plan_query};
 use crate::physical::{ApplyItem, QueryPlan};
@@ -11,12 +11,20 @@ use crate::physical::{ApplyItem, QueryPlan};
 impl<'a> Analyzer<'a> {
     fn optimizer_settings(&self) -> Settings<'a> {
         let is_enabled = self.info.env.vars.get("enable_optimizer") != Ok("off");
-        Settings { env: self.info.env, limits: self.info.limits, is_enabled, values: self.values }
+        let AnalysisContext { env, limits, interrupt, .. } = self.info;
+        Settings { env, limits, interrupt, is_enabled, values: self.values }
     }
 
     fn query_of(&self, root: Subplan, first_slot: usize, slots: Vec<Slot>) -> Query {
         let (shared, has_other_readers) = (self.shared_queries.clone(), self.has_separate_parts);
-        Query { root, first_slot, slots, shared, has_other_readers }
+        Query {
+            root,
+            first_slot,
+            slots,
+            shared,
+            has_other_readers,
+            interrupt: self.info.interrupt.clone(),
+        }
     }
 
     /// Plans a query together with the uncorrelated subqueries that were collected so far.

@@ -110,6 +110,7 @@ impl Analyzer<'_> {
     }
 
     fn scoped_query(&mut self, query: &ast::Query) -> Result<Relation> {
+        self.info.interrupt.check()?;
         let outer = std::mem::take(&mut self.locked);
         let scoped = self.with(query.with.as_ref())?;
         self.locked = outer.with_clauses_of(query);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crdb_sql_catalog::VirtualDesc;
 use crdb_sql_expr::{AggCall, Expr, SortKey, SrfKind};
 
+use crate::interrupt::Interrupt;
 use crate::physical::{
     BlockingFn, JoinKind, Scan, SetKind, ShowPlan, SlotKind, SubqueryKind, Window,
 };
@@ -235,6 +236,8 @@ pub(crate) struct Query {
     pub(crate) shared: BTreeMap<usize, SharedQuery>,
     /// Whether subqueries outside these trees may read the same slots and shared queries.
     pub(crate) has_other_readers: bool,
+    /// Once it is raised, rewrites leave the trees unfinished.
+    pub(crate) interrupt: Interrupt,
 }
 
 impl Clone for Node {

@@ -11,6 +11,9 @@ use super::node::{
 };
 use super::scalar::{add_columns, rename};
 
+/// The number of operators that a rewrite visits before it checks the interrupt.
+const UNCHECKED_OPERATORS: usize = 8;
+
 /// Defines the traversals for shared references, and with `mut` for mutable ones.
 macro_rules! traversals {
     ($children:ident, $subqueries:ident, $exprs:ident, $items:ident $(, $mut:tt)?) => {
@@ -358,8 +361,16 @@ impl Query {
         [&mut self.root].into_iter().chain(slots).chain(shared)
     }
 
-    /// Calls `f` for each operator of each tree, children first.
+    /// Calls `f` for each operator of each tree, children first, until an interrupt.
     pub(crate) fn rewrite_up(&mut self, f: &mut dyn FnMut(&mut Node)) {
-        self.trees_mut().for_each(|tree| tree.node.rewrite_up(f));
+        let (interrupt, mut visited) = (self.interrupt.clone(), 0usize);
+        let mut step = |node: &mut Node| {
+            visited += 1;
+            // A small query should not pay for reading the clock.
+            if visited <= UNCHECKED_OPERATORS || !interrupt.is_raised() {
+                f(node);
+            }
+        };
+        self.trees_mut().for_each(|tree| tree.node.rewrite_up(&mut step));
     }
 }

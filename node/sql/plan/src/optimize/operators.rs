@@ -40,6 +40,7 @@ impl Optimizer<'_> {
 
     pub(super) fn plan(&mut self, node: &Node, goal: Goal<'_>) -> Result<Planned> {
         self.effort += 1;
+        self.settings.interrupt.check()?;
         let mut planned = maybe_grow(|| match node {
             Node::Values { columns, rows } => {
                 let rows = rows.iter().map(|row| self.bind_all(row, &[])).collect::<Result<_>>()?;

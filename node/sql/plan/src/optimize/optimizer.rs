@@ -9,6 +9,7 @@ use crdb_value::{Datum, Result};
 
 use super::planned::{bind, position};
 use super::selectivity::Estimator;
+use crate::interrupt::Interrupt;
 use crate::logical::ColumnId;
 use crate::physical::Plan;
 
@@ -17,6 +18,7 @@ use crate::physical::Plan;
 pub(crate) struct Settings<'a> {
     pub(crate) env: &'a Env,
     pub(crate) limits: &'a Limits,
+    pub(crate) interrupt: &'a Interrupt,
     /// Whether the query is rewritten and costed. Otherwise it runs as it is written.
     pub(crate) is_enabled: bool,
     /// The values of the parameters, if the plan is for only one execution.

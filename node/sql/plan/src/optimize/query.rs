@@ -23,15 +23,17 @@ pub(crate) struct PlannedQuery {
 fn with_stack<T>(
     settings: Settings<'_>,
     query: &mut Query,
-    work: impl FnOnce(&mut Query) -> T,
+    work: impl FnOnce(&mut Query) -> Result<T>,
 ) -> Result<T> {
     let (depth, most) = (query.depth(), settings.limits.plan_depth);
-    if depth <= most {
-        return Ok(with_room_for(depth, || work(query)));
-    }
-    // Dropping the tree as it is would recurse.
-    query.rewrite_up(&mut |node| *node = Node::default());
-    Err(too_deep_error(most))
+    let result = match depth <= most {
+        true => settings.interrupt.check().and_then(|()| with_room_for(depth, || work(query))),
+        false => Err(too_deep_error(most)),
+    };
+    // Dropping the trees as they are would recurse.
+    result.inspect_err(|_| {
+        query.trees_mut().for_each(|it| it.node.rewrite_up(&mut |node| *node = Node::default()));
+    })
 }
 
 /// Returns the error for a query with more than `most` operators above each other.
@@ -47,7 +49,7 @@ fn rewrite(
     query: &mut Query,
     ids: &mut ColumnIds,
     mut trace: Option<&mut Vec<String>>,
-) {
+) -> Result<()> {
     let mut shown = Vec::new();
     let mut show = |name: &str, query: &Query| {
         let Some(trace) = &mut trace else { return };
@@ -60,15 +62,19 @@ fn rewrite(
     };
     show("as written", query);
     if !settings.is_enabled {
-        return;
+        return Ok(());
     }
     if let Some(values) = settings.values {
         bind_parameters(query, settings.env, values);
     }
     for (name, rule) in REWRITES {
         rule(query, ids);
+        if settings.interrupt.was_raised() {
+            break;
+        }
         show(name, query);
     }
+    settings.interrupt.check()
 }
 
 impl Optimizer<'_> {
@@ -105,7 +111,7 @@ pub(crate) fn plan_query(
         });
     }
     with_stack(settings, &mut query, |query| rewrite(settings, query, ids, trace))?;
-    with_stack(settings, &mut query, |query| optimize(settings, query))?
+    with_stack(settings, &mut query, |query| optimize(settings, query))
 }
 
 fn optimize(settings: Settings<'_>, query: &Query) -> Result<PlannedQuery> {
@@ -146,7 +152,7 @@ pub(crate) fn plan_items(
             std::mem::swap(&mut query.root, plan);
             let mut own = query.clone();
             with_stack(settings, &mut own, |own| rewrite(settings, own, ids, None))?;
-            with_stack(settings, &mut own, |own| optimizer.plan_shared(own))??;
+            with_stack(settings, &mut own, |own| optimizer.plan_shared(own))?;
             (depth, *plan) = (own.depth(), own.root);
         }
         let items = std::slice::from_ref(&item);

@@ -231,6 +231,7 @@ impl Search<'_, '_, '_> {
             paths.truncate((STEPS_PER_LEVEL * 8 / (count * count.max(8))).max(2));
             let mut best: BTreeMap<Inputs, Path> = BTreeMap::new();
             for path in &paths {
+                self.optimizer.settings.interrupt.check()?;
                 for next in 0..count {
                     let Some(longer) = self.extend(path, next, may_swap)? else { continue };
                     if best

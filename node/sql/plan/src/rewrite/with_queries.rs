@@ -19,6 +19,9 @@ pub(super) fn inline(query: &mut Query, ids: &mut ColumnIds) {
     // A query reads only those with smaller numbers.
     let numbers: Vec<usize> = query.shared.keys().rev().copied().collect();
     for wanted in numbers {
+        if query.interrupt.is_raised() {
+            return;
+        }
         let may_inline =
             !query.has_other_readers && query.shared.get(&wanted).is_some_and(|it| it.may_inline);
         if references(query, wanted) > usize::from(may_inline) {
