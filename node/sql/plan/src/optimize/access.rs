@@ -22,6 +22,8 @@ use crate::physical::{
 
 /// The maximum number of OR branches that are read through separate indexes.
 const UNION_BRANCHES: usize = 64;
+/// The maximum number of ORs of a scan for which a union is tried. Each try copies all conditions.
+const UNIONS_TRIED: usize = 16;
 /// The rows that a smaller table is costed with. It may have grown many times since its ANALYZE.
 const SMALL_TABLE_ROWS: f64 = 100.0;
 /// The assumed share of rows in a partial index, at most.
@@ -281,14 +283,15 @@ impl Selection<'_> {
             }
         }
         if self.base.hint.is_none() {
-            candidates.extend(self.conditions.iter().filter_map(|condition| self.union(condition)));
+            let ors = self.conditions.iter().filter(|it| matches!(it, Expr::Or(..)));
+            candidates.extend(ors.take(UNIONS_TRIED).filter_map(|it| self.union(it)));
         }
         candidates
     }
 
     /// Returns the union over the branches of an OR, if an index limits each of them.
     fn union(&self, condition: &Expr) -> Option<Candidate> {
-        let branches = matches!(condition, Expr::Or(..)).then(|| condition.or_operands())?;
+        let branches = condition.or_operands();
         if branches.len() > UNION_BRANCHES || condition.is_volatile() {
             return None;
         }
