@@ -29,6 +29,7 @@ mod output;
 #[cfg(test)]
 mod reference;
 mod running;
+mod runtime;
 mod signals;
 mod sql;
 mod start;

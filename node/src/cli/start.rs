@@ -15,6 +15,7 @@ use crdb_server::{
 use super::failure::Failure;
 use super::machine::{disk_bytes, memory_bytes};
 use super::output::{format_time, notice, wall_clock};
+use super::runtime::main_runtime;
 use super::signals::{Signals, exit_code};
 use super::start_security::{ClientOptions, SecurityArgs, print_warnings};
 use super::values::{Size, parse_duration, parse_locality, parse_size, parse_store};
@@ -319,10 +320,7 @@ fn detach() -> Result<(), Failure> {
 }
 
 fn serve(args: &NodeArgs, config: NodeConfig, store: StoreDir) -> Result<ExitCode, Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(format!("cannot start the runtime: {error}")))?;
+    let runtime = main_runtime()?;
     let code = runtime.block_on(run_node(args, config, store));
     // Do not let threads that are blocked on DNS or disk delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));

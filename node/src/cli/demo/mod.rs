@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use self::cluster::{DemoCluster, Layout};
 use super::failure::Failure;
 use super::output::{notice, print_error};
+use super::runtime::main_runtime;
 use super::signals::{Signals, exit_code};
 
 const NODES_MAX: u16 = 9;
@@ -73,10 +74,7 @@ pub(crate) fn run(args: &DemoArgs) -> Result<ExitCode, Failure> {
         let count = regions.len();
         return Err(Failure::bad_flag(format!("{count} regions need at least --nodes={count}")));
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(format!("cannot start the runtime: {error}")))?;
+    let runtime = main_runtime()?;
     let outcome = runtime.block_on(demo(args));
     runtime.shutdown_timeout(Duration::from_secs(1));
     outcome
