@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import subprocess
 import urllib.parse
 import urllib.request
 
@@ -17,6 +18,8 @@ os.environ |= {
 }
 START = f"""keycloak/bin/kc.sh start --optimized --cache=local --hostname-strict=false --http-enabled=true
     --http-host=127.0.0.1 --http-port={PORT} --db-username=root --db-url=jdbc:postgresql://{DATABASE}/defaultdb""".split()
+# The script passes SIGTERM on to its JVM, which SIGKILL would leave running.
+STOP = subprocess.Popen.terminate
 
 
 def token(realm, user):
@@ -30,7 +33,7 @@ def admin(method, path, **body):
     return Api("/admin/realms", f"Bearer {token('master', 'ada')}")(method, path, **body)
 
 
-with serving(START, "/realms/master"):
+with serving(START, "/realms/master", STOP):
     for realm in ["kept", "deleted"]:
         admin("POST", "", realm=realm, enabled=True)
         admin("POST", f"/{realm}/groups", name="readers")
@@ -40,7 +43,7 @@ with serving(START, "/realms/master"):
     admin("POST", "/kept/users", status=409, username="bob")
     admin("DELETE", "/deleted")
 
-with serving(START, "/realms/master"):
+with serving(START, "/realms/master", STOP):
     token("kept", "bob")
     expect(sorted(it["realm"] for it in admin("GET", "")), ["kept", "master"])
     group = admin("GET", "/kept/groups")[0]["id"]

@@ -34,8 +34,9 @@ def expect(found, expected):
 
 
 @contextlib.contextmanager
-def serving(command, health_path, **options):
+def serving(command, health_path, stop=subprocess.Popen.kill, **options):
     """Runs a server for the duration of a block. The test's timeout limits the wait for it."""
+    assert not is_healthy(health_path), "an earlier server still runs"
     with subprocess.Popen(command, **options) as server:
         try:
             while not is_healthy(health_path):
@@ -43,7 +44,7 @@ def serving(command, health_path, **options):
                     raise SystemExit(f"the server exited with status {server.wait(0.1)}")
             yield
         finally:
-            server.kill()
+            stop(server)
 
 
 def is_healthy(path):
