@@ -1,5 +1,7 @@
 //! The limits of a gateway: transaction memory, batch sizes and retry counts.
 
+use std::time::Duration;
+
 crdb_settings::limits! {
     /// The thresholds at which a gateway flushes, splits a batch, merges spans, waits or fails.
     ///
@@ -68,6 +70,8 @@ crdb_settings::limits! {
         pub blocking_intents: u64 = 1000, min 1;
         /// Lock holders that one NOWAIT request, or batches that a SKIP LOCKED one, checks at most.
         pub nowait_cleanups: usize = 100, min 1;
+        /// The time that a SKIP LOCKED read waits for the push of a holder.
+        pub skipped_holder_timeout: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// Intents that one non-blocking read meets before it waits like any other read.
         pub nonblocking_conflicts: usize = 16, min 4;
         /// Queued cleanup jobs. If the queue is full, a transaction cleans up after itself.

@@ -202,6 +202,10 @@ crdb_settings::limits! {
         pub transfer_timeout: Duration = Duration::from_millis(300), min Duration::from_millis(100);
         /// Timeout for a transfer request to learn that another replica has acquired the lease.
         pub transfer_response_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(1);
+        /// Lock holders that one SKIP LOCKED request pushes at a time.
+        pub skipped_holders_max: usize = 32, min 1;
+        /// Time for which SKIP LOCKED does not push a holder again that it has found alive.
+        pub skipped_holder_recheck: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Timeout after which an unfinished recount is restarted.
         pub recount_timeout: Duration = Duration::from_secs(3600), min Duration::from_secs(5);
         /// Time for which the log after a delivered snapshot is kept while its receiver makes no

@@ -15,20 +15,15 @@ use parking_lot::Mutex;
 
 use crate::config::Mono;
 
-/// The time for which a holder that was found alive is not pushed again.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The number of holders that one request pushes at a time.
-const HOLDERS_MAX: usize = 32;
-
 /// The holders of a range's locks that were found alive, with the time of their next check.
 #[derive(Debug, Default)]
 pub(crate) struct LiveHolders(Mutex<BTreeMap<Bytes, Mono>>);
 
 impl LiveHolders {
-    pub(crate) fn add(&self, ids: impl Iterator<Item = Bytes>, now: Mono) {
+    pub(crate) fn add(&self, ids: impl Iterator<Item = Bytes>, now: Mono, recheck: Duration) {
         let mut holders = self.0.lock();
         holders.retain(|_, due| *due > now);
-        holders.extend(ids.map(|id| (id, now.after(RECHECK_INTERVAL))));
+        holders.extend(ids.map(|id| (id, now.after(recheck))));
     }
 }
 
@@ -38,12 +33,19 @@ pub(crate) struct SkippedHolders<'a> {
     /// The holders that this request has found alive, however long ago.
     checked: &'a BTreeSet<Bytes>,
     mono: Mono,
+    /// The maximum length of `found`.
+    most: usize,
     found: RefCell<Vec<(Key, TxnMeta)>>,
 }
 
 impl<'a> SkippedHolders<'a> {
-    pub(crate) fn new(live: &'a LiveHolders, checked: &'a BTreeSet<Bytes>, mono: Mono) -> Self {
-        Self { live, checked, mono, found: RefCell::default() }
+    pub(crate) fn new(
+        live: &'a LiveHolders,
+        checked: &'a BTreeSet<Bytes>,
+        mono: Mono,
+        most: usize,
+    ) -> Self {
+        Self { live, checked, mono, most, found: RefCell::default() }
     }
 
     /// Records the holder of a skipped key, if it is old enough to have expired.
@@ -52,7 +54,7 @@ impl<'a> SkippedHolders<'a> {
         let began = holder.min_timestamp.map(Timestamp::from).unwrap_or_default();
         let age = Duration::from_nanos(now.wall_nanos.saturating_sub(began.wall_nanos));
         if age >= EXPIRES_AFTER
-            && found.len() < HOLDERS_MAX
+            && found.len() < self.most
             && !self.checked.contains(&holder.id)
             && found.iter().all(|(_, known)| known.id != holder.id)
             && self.live.0.lock().get(&holder.id).is_none_or(|due| *due <= self.mono)

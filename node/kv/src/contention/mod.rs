@@ -54,8 +54,6 @@ pub use self::push::{ADVISORY_LOCKS, Waiter};
 
 /// The interval at which a request that waits for a lease is polled again, even if not woken.
 const LEASE_RECHECK: Duration = Duration::from_millis(100);
-/// The time that a SKIP LOCKED read waits for the push of a holder.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The next action of [`drive`] after a poll.
 enum DriveStep {
@@ -203,7 +201,7 @@ impl<'a> LockWaitState<'a> {
         let Self { host, waiter, ended, .. } = *self;
         let push = async |(key, holder): &(Key, TxnMeta)| {
             let pushed = pin!(push::has_ended(host, waiter, (key, holder), ended));
-            match select(pushed, host.sleep(CHECK_TIMEOUT)).await {
+            match select(pushed, host.sleep(host.limits().skipped_holder_timeout)).await {
                 Either::Left((has_ended, _)) => Some(has_ended),
                 Either::Right(_) => None,
             }

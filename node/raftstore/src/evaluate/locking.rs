@@ -54,7 +54,8 @@ impl<E: Engine> Evaluation<E> {
     pub fn finish_check(&mut self, alive: impl Iterator<Item = Bytes>, is_last: bool, now: Mono) {
         let alive = Vec::from_iter(alive);
         if let Some(replica) = &self.replica {
-            replica.live_holders.add(alive.iter().cloned(), now);
+            let recheck = self.store.shared.config.limits.skipped_holder_recheck;
+            replica.live_holders.add(alive.iter().cloned(), now, recheck);
         }
         self.checked_holders.extend(alive);
         self.checks_holders = !is_last;

@@ -413,7 +413,8 @@ impl<E: Engine> Evaluation<E> {
                 Err(error) => self.storage_failure(&error),
             };
         }
-        let skipped = SkippedHolders::new(&replica.live_holders, &self.checked_holders, now);
+        let most = limits.skipped_holders_max;
+        let skipped = SkippedHolders::new(&replica.live_holders, &self.checked_holders, now, most);
         let evaluated = self.evaluate(&replica, &guards, &chosen, snapshot, &skipped);
         let skipped = skipped.into_holders();
         match evaluated {
