@@ -69,3 +69,17 @@ INSERT INTO c VALUES (4, 'd', 0)
 ALTER TABLE c PARTITION BY NOTHING
 
 SELECT * FROM c
+
+-- New rows of one statement cannot share a key, however they are written.
+
+CREATE TABLE twins (id INT PRIMARY KEY, r INT NOT NULL, u INT UNIQUE) PARTITION BY LIST (r) (PARTITION a VALUES IN (1), PARTITION b VALUES IN (2))
+
+INSERT INTO twins VALUES (4, 2, 10), (4, 1, 11) ON CONFLICT (u) DO NOTHING
+
+WITH a AS (INSERT INTO twins VALUES (4, 2, 10), (4, 1, 11) ON CONFLICT (u) DO NOTHING) SELECT 1
+
+WITH a AS (INSERT INTO twins VALUES (4, 2, 10), (4, 1, 11)) SELECT 1
+
+WITH a AS (DELETE FROM twins) INSERT INTO twins SELECT 4, g, g FROM generate_series(1, 2) g ON CONFLICT (u) DO UPDATE SET u = 0
+
+SELECT count(*) FROM twins

@@ -243,10 +243,6 @@ pub(super) async fn resolve_conflicts(
                     written.push(row);
                     continue;
                 }
-                // Two new rows in different partitions could have the same primary key.
-                if !plan.resolves_primary_key && table.has_listed_prefixes() {
-                    new_rows.flush(ctx, plan, &mut written).await?;
-                }
                 new_rows.keys.push(key);
                 new_rows.rows.push(row);
                 continue;

@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::collections::HashSet;
 
 use crdb_keys::Key;
 use crdb_sql_catalog::encoding::has_exact_keys;
@@ -15,7 +14,6 @@ use super::cascade::relieve_queue;
 use super::conflict::{WrittenKeys, resolve_conflicts};
 use super::policy::{CheckedRow, check_policies};
 use super::rows::{WriteOutcome, complete_row, evaluate_returning};
-use super::unique::{identity, unique_violation};
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 use crate::apply::default_value;
@@ -210,16 +208,6 @@ async fn insert_new(
     rows: Vec<(Key, Row)>,
     check_absent: bool,
 ) -> Result<Vec<Row>> {
-    let table = &rules.table;
-    if rows.len() > 1 {
-        let mut seen: HashSet<Key> = HashSet::with_capacity(rows.len());
-        for (key, row) in &rows {
-            ctx.yield_budget.spend().await?;
-            if !seen.insert(identity(table, key, row)) {
-                return Err(unique_violation(ctx, table, row));
-            }
-        }
-    }
     let (keys, rows): (Vec<Key>, Vec<Row>) = rows.into_iter().unzip();
     write_rows(ctx, rules, Changes::Insert { keys, rows: &rows, checks_keys: check_absent })
         .await?;

@@ -18,7 +18,7 @@
 //!    values in both lists can be written (`schema::rewrite`).
 //! 3. Only a key that `unique_rowid()` or `gen_random_uuid()` has just generated skips the check.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use crdb_keys::Key;
@@ -73,6 +73,24 @@ pub(super) async fn lock_rows(
         }
     }
     Ok(Some(found))
+}
+
+/// Fails if two of `rows` have the same declared key. In different partitions, nothing else shows
+/// that. `keys` are their stored keys.
+pub(super) async fn check_distinct(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    keys: &[Key],
+    rows: &[Row],
+) -> Result<()> {
+    let mut seen = HashSet::with_capacity(rows.len());
+    for (key, row) in keys.iter().zip(rows) {
+        ctx.yield_budget.spend().await?;
+        if !seen.insert(identity(table, key, row)) {
+            return Err(unique_violation(ctx, table, row));
+        }
+    }
+    Ok(())
 }
 
 /// Fails if the declared key of any of `rows` already exists. `keys` are their stored keys.

@@ -16,7 +16,7 @@ use super::computed::fill_row;
 use super::entries::{RowChange, write_entries};
 use super::foreign_key::queue_key_work;
 use super::rows::duplicate_key_error;
-use super::unique::{check_absent, identity, unique_violation};
+use super::unique::{check_absent, check_distinct, identity, unique_violation};
 use crate::ExecCtx;
 use crate::staged_writes::StagedChange;
 use crate::txn::NewKeys;
@@ -107,6 +107,9 @@ async fn insert_rows(
     checks_keys: bool,
 ) -> Result<()> {
     let table = &rules.table;
+    if rows.len() > 1 {
+        check_distinct(ctx, table, &keys, rows).await?;
+    }
     let sends = checks_keys && prefers_flush(ctx, table, rows.len())?;
     let is_checked = checks_keys && !sends;
     if is_checked {
