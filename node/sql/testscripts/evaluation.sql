@@ -125,3 +125,17 @@ SELECT n FROM generate_series(1, 2) n WHERE n IN (SELECT s::int FROM guarded WHE
 SELECT n FROM generate_series(1, 2) n WHERE n NOT IN (SELECT s::int FROM guarded WHERE kind = n)
 
 SELECT n FROM generate_series(1, 2) n WHERE 2 IN (SELECT s::int FROM guarded WHERE kind = n)
+
+-- A subquery in the conditions of a derived table guards its select list.
+
+CREATE TABLE kinds (id INT PRIMARY KEY, is_number BOOL)
+
+INSERT INTO kinds VALUES (1, true), (9, false)
+
+SELECT id FROM (SELECT id, s::int n FROM guarded WHERE EXISTS (SELECT FROM kinds k WHERE k.id = kind AND is_number)) v WHERE n > 1
+
+SELECT id FROM (SELECT id, s::int n FROM guarded WHERE (SELECT is_number FROM kinds k WHERE k.id = kind) = true) v WHERE n > 1
+
+SELECT id FROM kinds o WHERE id = 1 AND EXISTS (SELECT FROM (SELECT s::int n FROM guarded WHERE NOT EXISTS (SELECT FROM kinds k WHERE k.id = kind AND NOT is_number)) v WHERE n = o.id)
+
+SELECT v.id FROM kinds o JOIN (SELECT id, s FROM guarded WHERE EXISTS (SELECT FROM kinds k WHERE k.id = kind AND is_number)) v ON s::int = o.id WHERE o.id < 5

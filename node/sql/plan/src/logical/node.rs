@@ -140,6 +140,12 @@ impl Join {
         let (subquery_filter, mark, is_lateral, is_decorrelated) = (None, None, false, false);
         Self { kind, left, right, conditions, subquery_filter, mark, is_lateral, is_decorrelated }
     }
+
+    /// Whether it stands for a condition with a subquery, which guards the expressions above it.
+    pub(crate) fn is_guard(&self) -> bool {
+        matches!(self.kind, JoinKind::Semi | JoinKind::Anti)
+            || self.kind == JoinKind::Inner && self.is_decorrelated
+    }
 }
 
 #[derive(Clone, Debug)]

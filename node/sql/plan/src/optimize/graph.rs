@@ -10,7 +10,7 @@ use crdb_value::stack::maybe_grow;
 
 use super::cardinality::column_of;
 use super::selectivity::{Estimator, OTHER_SHARE, estimate_of};
-use crate::logical::scalar::columns_of;
+use crate::logical::scalar::{columns_of, may_fail};
 use crate::logical::{ColumnId, ColumnSet, Join, Node, Op};
 use crate::physical::JoinKind;
 use crate::rewrite::implied_for;
@@ -20,6 +20,8 @@ pub(super) type Inputs = u64;
 
 /// The maximum number of expressions in a class of equal ones for which equalities are derived.
 const CLASS_MEMBERS: usize = 8;
+/// The maximum number of equalities that form classes, which takes quadratic time.
+const CLASS_EQUALITIES: usize = 256;
 /// The assumed share of rows that an anti join keeps, at least.
 const UNMATCHED_SHARE: f64 = 0.1;
 
@@ -117,7 +119,7 @@ impl<'n> Graph<'n> {
             graph.add_input(&join.left, None);
             graph.add_dependent(join, &mut written);
         } else {
-            graph.add_join(join, &mut written, &mut (Inputs::BITS - 2));
+            graph.add_join(join, &mut written, &mut (Inputs::BITS - 2), false);
         }
         for at in 0..graph.inputs.len() {
             let outer = graph
@@ -162,18 +164,21 @@ impl<'n> Graph<'n> {
         self.add_input(&join.right, Some(join));
     }
 
-    /// `room` is the number of further joins that fit into the graph.
+    /// `room` is the number of further joins that fit into the graph. `is_fallible` says that a
+    /// condition above may fail, so that the joins which guard it must come first.
     fn add_join(
         &mut self,
         join: &'n Join,
         conditions: &mut Vec<(&'n Expr, Option<usize>)>,
         room: &mut u32,
+        is_fallible: bool,
     ) {
-        maybe_grow(|| self.add_node(&join.left, conditions, room));
+        let is_fallible = is_fallible || join.conditions.iter().any(may_fail);
+        maybe_grow(|| self.add_node(&join.left, conditions, room, is_fallible));
         if join.kind != JoinKind::Inner || join.is_lateral {
             return self.add_dependent(join, conditions);
         }
-        maybe_grow(|| self.add_node(&join.right, conditions, room));
+        maybe_grow(|| self.add_node(&join.right, conditions, room, is_fallible));
         conditions.extend(join.conditions.iter().map(|it| (it, None)));
     }
 
@@ -182,6 +187,7 @@ impl<'n> Graph<'n> {
         node: &'n Node,
         conditions: &mut Vec<(&'n Expr, Option<usize>)>,
         room: &mut u32,
+        is_fallible: bool,
     ) {
         let (filter, below) = match node {
             Node::Unary(Op::Filter(filter), input) if !filter.iter().any(Expr::is_volatile) => {
@@ -189,10 +195,12 @@ impl<'n> Graph<'n> {
             }
             _ => (&[][..], node),
         };
+        let is_fallible = is_fallible || filter.iter().any(may_fail);
         match below {
+            Node::Join(join) if is_fallible && join.is_guard() => self.add_input(node, None),
             Node::Join(join) if *room > 0 && is_reorderable(join) => {
                 *room -= 1;
-                self.add_join(join, conditions, room);
+                self.add_join(join, conditions, room, is_fallible);
                 conditions.extend(filter.iter().map(|it| (it, None)));
             }
             _ => self.add_input(node, None),
@@ -273,6 +281,7 @@ impl<'n> Graph<'n> {
                 pairs.push((at, [a, b]));
             }
         }
+        pairs.truncate(CLASS_EQUALITIES);
         for (_, pair) in &pairs {
             let linked =
                 self.classes.extract_if(.., |class| pair.iter().any(|e| class.contains(e)));

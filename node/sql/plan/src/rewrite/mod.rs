@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! 1. A volatile expression is neither repeated nor dropped.
-//! 2. An expression that may fail stays behind the conditions of its own query that guard it.
+//! 2. An expression that may fail stays behind the conditions of its own query that guard it, and
+//!    behind those of its inputs, unless they are the conditions of plain joins.
 //! 3. Only leakproof conditions pass a security barrier.
 
 mod conditions;

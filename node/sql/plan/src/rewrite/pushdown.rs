@@ -131,9 +131,16 @@ impl Pushdown {
         stuck
     }
 
-    fn push_into_join(self, join: &mut Join, conditions: Vec<Expr>) -> Vec<Expr> {
+    fn push_into_join(self, join: &mut Join, mut conditions: Vec<Expr>) -> Vec<Expr> {
+        let is_guarded = |e: &mut Expr| {
+            join.is_guard()
+                && may_fail(e)
+                && !join.right.is_read_by(e)
+                && !is_indexed(&join.left, e)
+        };
+        let mut stuck = Vec::from_iter(conditions.extract_if(.., is_guarded));
         reduce_join(join, &Vec::from_iter(&conditions));
-        let (mut sides, mut stuck) = (Sides::default(), Vec::new());
+        let mut sides = Sides::default();
         if join.kind == JoinKind::Inner && join.subquery_filter.is_none() {
             self.place(join, conditions, sides);
             return stuck;
@@ -189,6 +196,20 @@ impl Pushdown {
             self.push(&mut join.left, conditions);
         }
     }
+}
+
+/// Whether a condition can fail only in expressions that an index has computed for all rows.
+fn is_indexed(node: &Node, condition: &Expr) -> bool {
+    let mut rest = condition.clone();
+    node.each_node(&mut |node| {
+        let Node::Scan(scan) = node else { return };
+        let whole = scan.source.indexes.iter().filter(|it| it.predicate.is_none());
+        for mut indexed in whole.flat_map(|it| &it.expressions).cloned() {
+            rename(&mut indexed, &|at| Some(scan.first + at));
+            rest.replace(&mut |part| (*part == indexed).then_some(Expr::Column(scan.first)));
+        }
+    });
+    !may_fail(&rest)
 }
 
 /// Returns the form of a condition below an operator, if it may be tested there.
