@@ -74,10 +74,10 @@ impl<'p> Evaluator<'p> {
     }
 
     /// Whether further input cannot change the result of [`Self::next_row`].
-    pub(super) fn is_ready(&self, ctx: &ExecCtx<'_>) -> Result<bool> {
+    pub(super) fn is_next_known(&self, ctx: &ExecCtx<'_>) -> Result<bool> {
         let (partition, row) = (&self.partition, self.returned);
-        if partition.is_complete() || !partition.has_row_in_memory() {
-            return Ok(partition.is_complete());
+        if !partition.has_row_in_memory() {
+            return Ok(false);
         }
         Ok(match self.function {
             WindowFunction::Lag | WindowFunction::Lead => {

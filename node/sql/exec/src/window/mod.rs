@@ -33,8 +33,9 @@ pub(super) fn operator<'p>(input: Op<'p>, window: &'p Window) -> Op<'p> {
     }
 }
 
-/// The operator that buffers one partition at a time. It returns a row as soon as it has read all
-/// that the row's value depends on, so that a LIMIT can end the input early.
+/// The operator that buffers one partition at a time. Under a LIMIT it returns a row as soon as it
+/// has read all that the row's value depends on, so that the input can end early. Otherwise it
+/// waits, because several windows that stream all hold their arguments at the same time.
 struct WindowOp<'p> {
     /// The input, until it has ended.
     input: Option<Op<'p>>,
@@ -99,7 +100,8 @@ impl Operator for WindowOp<'_> {
             while !out.is_full() {
                 ctx.yield_budget.spend().await?;
                 if let Some(evaluator) = &mut self.evaluator
-                    && evaluator.is_ready(ctx)?
+                    && (evaluator.partition.is_complete()
+                        || ctx.rows_wanted < usize::MAX && evaluator.is_next_known(ctx)?)
                 {
                     match evaluator.next_row(ctx).await? {
                         Some(row) => out.push(row)?,

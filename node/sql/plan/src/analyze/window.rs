@@ -1,5 +1,6 @@
 //! Analysis of window functions and of the WINDOW clause.
 
+use crdb_settings::Dialect;
 use crdb_sql_expr::func::agg;
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
@@ -97,7 +98,8 @@ impl Analyzer<'_> {
         let order_types: Vec<SqlType> = keys.iter().skip(partitioning).map(Typed::ty).collect();
         let frame = spec.frame.as_ref().map(|it| self.frame(it, &order_types)).transpose()?;
         self.count_window_terms(before)?;
-        let mut order = vec![(false, true); partitioning];
+        // The default direction, so that an ORDER BY on the same columns needs no second sort.
+        let mut order = vec![(false, self.info.env.dialect != Dialect::PostgreSql); partitioning];
         order.extend(spec.order_by.iter().map(|key| (key.descending, self.nulls_first(key))));
         operands.extend(keys.into_iter().map(|key| key.expr));
         if let Some(filter) = &call.filter {

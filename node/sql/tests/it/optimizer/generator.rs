@@ -116,7 +116,8 @@ impl Generator {
         }
         let select = self.select(2, &Scope::new());
         match self.one_in(2) {
-            true => (format!("{with}{select}"), false),
+            // A LIMIT that is never reached makes the operators stream.
+            true => (format!("{with}{select} {}", self.pick(&["", "LIMIT 1000000"])), false),
             false => (format!("{with}{select} {}", self.order_and_limit()), true),
         }
     }
