@@ -45,6 +45,6 @@ CREATE TABLE prefixed (s TEXT PRIMARY KEY)
 
 INSERT INTO prefixed VALUES ('a'), ('ab'), ('abb'), ('abc'), ('ac'), ('a.c'), ('b'), ('xab')
 
-SELECT (SELECT array_agg(s) FROM prefixed WHERE s ~ '^ab') AS plain, (SELECT array_agg(s) FROM prefixed WHERE s ~ '^ab*c') AS starred, (SELECT array_agg(s) FROM prefixed WHERE s ~ '^ab{0,1}$') AS counted, (SELECT array_agg(s) FROM prefixed WHERE s ~ '^ab|b') AS branched, (SELECT array_agg(s) FROM prefixed WHERE s ~ '^a\.') AS escaped, (SELECT array_agg(s) FROM prefixed WHERE s ~ 'ab') AS unanchored
+SELECT (SELECT array_agg(s) FROM prefixed WHERE s ~ '^ab') AS plain, (SELECT array_agg(s) FROM prefixed WHERE s ~ '^ab*c') AS starred, (SELECT array_agg(s) FROM prefixed WHERE s ~ '^ab{0,1}$') AS counted, (SELECT array_agg(s) FROM prefixed WHERE s ~ '^ab|b') AS branched, (SELECT array_agg(s) FROM prefixed WHERE s ~ '^a\.') AS escaped, (SELECT array_agg(s) FROM prefixed WHERE s ~ 'ab') AS unanchored, (SELECT array_agg(s) FROM prefixed WHERE s ~ '^(ab)$') AS grouped, (SELECT array_agg(s) FROM prefixed WHERE s ~ '^(ab)*b') AS repeated
 
 SELECT (SELECT array_agg(s) FROM prefixed WHERE s SIMILAR TO 'ab?c') AS optional, (SELECT array_agg(s) FROM prefixed WHERE s SIMILAR TO 'a_c') AS wildcard, (SELECT array_agg(s) FROM prefixed WHERE s SIMILAR TO 'ab.c' ESCAPE 'b') AS escaped, (SELECT array_agg(s) FROM prefixed WHERE starts_with(s, 'ab')) AS called, (SELECT array_agg(s) FROM prefixed WHERE s ~~ 'a\.%') AS operator

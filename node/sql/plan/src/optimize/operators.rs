@@ -88,6 +88,13 @@ impl Optimizer<'_> {
         let below = Goal { needed: &needed, ..goal };
         let mut planned = match op {
             Op::Filter(conditions) => {
+                // With its value, a bound on a ranking can become a limit.
+                if let Node::Unary(Op::Window(id, _), rows) = input {
+                    for bound in conditions.iter().filter(|it| reads(it, |it| it == *id)) {
+                        self.estimator.note_guess(bound, self.estimator.rows(rows));
+                        self.has_choices = true;
+                    }
+                }
                 let planned = self.plan(input, below.with_keys(|key| !may_fail(key)))?;
                 self.filter(planned, &Vec::from_iter(conditions))?
             }

@@ -12,7 +12,7 @@ use crdb_value::{Category, Datum, SqlType, TypeSpec};
 use super::cost::float;
 use crate::logical::ColumnId;
 use crate::logical::scalar::reads;
-use crate::physical::{Padding, required_prefix};
+use crate::physical::{Padding, pattern_operands, required_prefix};
 
 /// The assumed rows of a table without statistics, and of a source that is not a table.
 pub(super) const DEFAULT_ROWS: f64 = 1000.0;
@@ -229,6 +229,10 @@ impl<'a> Estimator<'a> {
     fn share(&self, condition: &Expr, columns: Columns<'_, '_>) -> f64 {
         let of = |e: &Expr| self.shares(e.and_operands(), columns);
         let is = |e: &Expr, value| self.equal_share(e, &Expr::Const(Datum::Bool(value)), columns);
+        // The value of a pattern decides between a few keys and the whole table.
+        if let Some((text, pattern)) = pattern_operands(condition) {
+            self.note_guess(pattern, estimate_of(text, columns).table_rows.unwrap_or(0.0));
+        }
         match condition {
             Expr::Const(value) => f64::from(u8::from(*value == Datum::Bool(true))),
             Expr::And(..) => of(condition),

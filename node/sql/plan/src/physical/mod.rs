@@ -30,7 +30,7 @@ pub(crate) use implication::implies;
 pub(crate) use key_space::{IndexPlan, KeySpace};
 pub use lookup::KeyLookup;
 pub(crate) use padding::Padding;
-pub(crate) use prefix::required_prefix;
+pub(crate) use prefix::{pattern_operands, required_prefix};
 pub use prepared::{
     CachedPlan, Column, Fingerprint, ParameterUse, PlanSettings, PlanTables, Prepared,
     UnnamedStatement,

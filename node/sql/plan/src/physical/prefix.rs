@@ -3,34 +3,45 @@
 use crdb_sql_expr::Expr;
 use crdb_value::Datum;
 
+/// Returns the text and the pattern of a condition that can require a prefix.
+pub(crate) fn pattern_operands(condition: &Expr) -> Option<(&Expr, &Expr)> {
+    match condition {
+        Expr::Call(f, args) if matches!(f.0.name, "like" | "similar_to" | "starts_with") => {
+            args.first().zip(args.get(1))
+        }
+        Expr::Binary(op, text, pattern) if matches!(op.name, "~" | "~~") => Some((text, pattern)),
+        _ => None,
+    }
+}
+
+fn constant(e: &Expr) -> Option<&str> {
+    if let Expr::Const(Datum::Text(text)) = e { Some(text) } else { None }
+}
+
 /// Returns the text that a condition tests, and the prefix that it requires, unless that is empty.
 pub(crate) fn required_prefix(condition: &Expr) -> Option<(&Expr, String)> {
-    fn constant(e: &Expr) -> Option<&str> {
-        if let Expr::Const(Datum::Text(text)) = e { Some(text) } else { None }
-    }
-    let (text, prefix) = match condition {
-        Expr::Call(function, args) => match (function.0.name, args.as_slice()) {
-            ("like", [text, pattern, escape]) => {
-                (text, of_like(constant(pattern)?, constant(escape)?))
+    let (text, pattern) = pattern_operands(condition)?;
+    let pattern = constant(pattern)?;
+    let prefix = match condition {
+        Expr::Binary(op, ..) if op.name == "~~" => of_like(pattern, "\\"),
+        Expr::Call(function, _) if function.0.name == "starts_with" => pattern.to_owned(),
+        Expr::Call(function, args) => {
+            let escape = constant(args.get(2)?)?;
+            match function.0.name {
+                "like" => of_like(pattern, escape),
+                _ => of_regex(pattern, |c| matches!(c, '%' | '_') || escape.contains(c)),
             }
-            ("similar_to", [text, pattern, escape]) => {
-                let escape = constant(escape)?;
-                (
-                    text,
-                    of_regex(constant(pattern)?, |c| matches!(c, '%' | '_') || escape.contains(c)),
-                )
-            }
-            ("starts_with", [text, prefix]) => (text, constant(prefix)?.to_owned()),
-            _ => return None,
-        },
-        Expr::Binary(op, text, pattern) => match op.name {
-            "~~" => (&**text, of_like(constant(pattern)?, "\\")),
-            "~" => (&**text, of_regex(constant(pattern)?.strip_prefix('^')?, |_| false)),
-            _ => return None,
-        },
-        _ => return None,
+        }
+        _ => of_regex(ungrouped(pattern.strip_prefix('^')?), |_| false),
     };
     (!prefix.is_empty()).then_some((text, prefix))
+}
+
+/// Removes the parentheses around a whole regular expression that has no others.
+fn ungrouped(pattern: &str) -> &str {
+    let group = pattern.strip_suffix('$').unwrap_or(pattern);
+    let inner = group.strip_prefix('(').and_then(|it| it.strip_suffix(')'));
+    inner.filter(|it| !it.contains(['(', ')'])).unwrap_or(pattern)
 }
 
 fn of_like(pattern: &str, escape: &str) -> String {

@@ -63,6 +63,12 @@ const QUERIES: &[(u64, &str)] = &[
     ),
     (3, "SELECT * FROM orders a JOIN orders b ON b.day = a.created WHERE a.id = 48"),
     (11, "SELECT id FROM customers WHERE email ~ '^c37'"),
+    (11, "SELECT id FROM customers WHERE email ~ '^(c37)$'"),
+    (
+        20,
+        "SELECT id, lag(total) OVER (PARTITION BY customer ORDER BY created) FROM orders
+          ORDER BY customer, created LIMIT 10",
+    ),
     (11, "SELECT id FROM customers WHERE email SIMILAR TO 'c37[0-9]'"),
     (11, "SELECT id FROM customers WHERE starts_with(email, 'c37')"),
     (
@@ -173,6 +179,17 @@ fn queries_read_few_more_rows_than_they_need() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+
+    for (query, value) in [
+        ("SELECT id FROM orders WHERE status LIKE $1 ORDER BY status LIMIT 5", "op%"),
+        ("SELECT id FROM orders WHERE starts_with(status, $1) LIMIT 5", "op"),
+        (
+            "SELECT * FROM (SELECT row_number() OVER (ORDER BY id) n FROM orders) s WHERE n <= $1",
+            "5",
+        ),
+    ] {
+        assert!(rows_read_for(&mut session, query, value) <= 15, "{query}");
+    }
 
     let query = "SELECT total FROM orders WHERE status = $1";
     assert_eq!(["open", "done"].map(|it| rows_read_for(&mut session, query, it)), [20, 2000]);
