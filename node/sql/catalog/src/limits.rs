@@ -49,6 +49,9 @@ crdb_settings::limits! {
         /// The subexpressions that the windows of a statement may have in total, counting a named
         /// window once per use; more fails with 54001.
         pub window_terms: usize = 100_000, min 100_000;
+        /// The columns that the select lists and FROM items of a statement may have in total; more
+        /// fails with 54011.
+        pub statement_columns: usize = 1_000_000, min 1_000_000;
         /// The maximum number of grouping sets in a query; more fails with 54001.
         pub grouping_sets: usize = 4096, min 4096;
         /// The maximum number of named prepared statements in a session; more fails with 54000.
@@ -99,6 +102,8 @@ crdb_settings::limits! {
         pub time_slice: Duration = Duration::from_millis(1), min Duration::from_millis(1);
         /// The time after which planning starts again on a thread that other tasks do not need.
         pub planning_slice: Duration = Duration::from_millis(20), min Duration::ZERO;
+        /// The length of a statement text beyond which it is planned on such a thread at once.
+        pub inline_planning_bytes: usize = 32 << 10, min 0;
         /// The number of rows after which a statement yields even if its time slice has not ended.
         pub slice_rows: usize = 10_000, min 1;
         /// The row limit of one scan request.

@@ -1,6 +1,7 @@
 //! The equality of expressions, by which one may stand for another: in an index, a GROUP BY, or a
 //! list of aggregates.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::mem::discriminant;
 
 use crdb_value::Datum;
@@ -23,6 +24,25 @@ fn is_identical(a: &Datum, b: &Datum) -> bool {
         (Datum::Array(a), Datum::Array(b)) => all(&a.items, &b.items),
         (Datum::Record(a), Datum::Record(b)) => all(&a.values, &b.values),
         _ => discriminant(a) == discriminant(b) && a == b,
+    }
+}
+
+impl<U> Expr<U> {
+    /// Returns a hash of a list of expressions, which equal lists share.
+    pub fn fingerprint(list: &[Self]) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        for e in list {
+            e.any(&mut |part| {
+                discriminant(part).hash(&mut hasher);
+                match part {
+                    Self::Const(value) => value.hash(&mut hasher),
+                    Self::Column(at) | Self::Param(at) => at.hash(&mut hasher),
+                    _ => {}
+                }
+                false
+            });
+        }
+        hasher.finish()
     }
 }
 

@@ -161,9 +161,8 @@ impl Session {
         parsed: &Arc<Parsed>,
         given: &[Option<SqlType>],
     ) -> Result<Prepared> {
-        let placeholders = usize::from(parsed.placeholders);
         let Analyzed { plan, columns, params, tables, parameters } =
-            self.plan_statement(snapshot, &parsed.statement, (placeholders, given), None)?;
+            self.plan_statement(snapshot, parsed, given, None)?;
         let columns = match (&parsed.statement, columns) {
             (Statement::Show(show), _) => Some(show_columns(show)?),
             (Statement::Backup(statement), _) => backup_columns::columns(statement),
@@ -215,9 +214,7 @@ impl Session {
         }
         prepared.custom_plans.fetch_add(1, Ordering::Relaxed);
         let given: Vec<_> = prepared.param_types.iter().copied().map(Some).collect();
-        let statement = &prepared.parsed.statement;
-        let analyzed =
-            self.plan_statement(snapshot, statement, (given.len(), &given), Some(values))?;
+        let analyzed = self.plan_statement(snapshot, &prepared.parsed, &given, Some(values))?;
         // The privileges and locks remain those of the generic plan, which cover every value.
         let CachedPlan { version, settings, tables, parameters, statement: _ } = generic;
         let (settings, tables) = (Arc::clone(settings), tables.clone());

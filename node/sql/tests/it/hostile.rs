@@ -116,6 +116,16 @@ fn named_windows_do_not_multiply_without_bound() {
 }
 
 #[test]
+fn wildcards_do_not_multiply_without_bound() {
+    let doubled = |levels: usize| {
+        let links = (1..=levels).map(|n| format!(", c{n} AS (SELECT *, * FROM c{})", n - 1));
+        format!("WITH c0 AS (SELECT 1 x){} SELECT 1 FROM c{levels}", String::from_iter(links))
+    };
+    assert_eq!(code(&doubled(10)), None);
+    assert_eq!(code(&doubled(30)), Some(SqlState::TOO_MANY_COLUMNS));
+}
+
+#[test]
 fn depth_is_refused() {
     for (open, inner, close) in [
         ("(", "1", ")"),

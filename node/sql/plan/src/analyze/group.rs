@@ -1,6 +1,6 @@
 //! Planning of GROUP BY and aggregates.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crdb_sql_expr::Expr;
@@ -11,16 +11,20 @@ use super::Analyzer;
 use super::grouping_sets::GroupBy;
 use super::raw::{Aggregate, Raw, Unplanned, lower_all, must_run_once};
 use super::scope::Scope;
+use crate::interrupt::Interrupt;
 use crate::logical::{self, ColumnId, ColumnIds, Expand, Node, Op};
 
 /// The columns of the grouped row that have been collected so far.
 struct Grouping<'a> {
     scope: &'a Scope,
     ids: &'a mut ColumnIds,
+    interrupt: &'a Interrupt,
     group_by: GroupBy,
     /// The column of each key.
     keys: Vec<ColumnId>,
     aggregates: Vec<(ColumnId, Aggregate, Vec<Raw>)>,
+    /// The positions in `aggregates`, by the fingerprint of their operands.
+    positions: HashMap<u64, Vec<usize>>,
     /// The aggregates that stand for a call of GROUPING over several sets. Their operand is an
     /// array with its value for each set.
     groupings: Vec<ColumnId>,
@@ -49,13 +53,15 @@ impl Analyzer<'_> {
             }
             true
         });
-        let (aggregates, groupings, determined) = Default::default();
+        let (aggregates, positions, groupings, determined) = Default::default();
         let mut grouping = Grouping {
             scope,
             ids: &mut self.ids,
+            interrupt: self.info.interrupt,
             group_by,
             keys,
             aggregates,
+            positions,
             groupings,
             determined,
         };
@@ -118,6 +124,7 @@ impl Grouping<'_> {
     /// Replaces a subexpression with its column of the grouped row. Returns false if the caller
     /// must descend into its operands instead.
     fn replace(&mut self, part: &mut Raw) -> Result<bool> {
+        self.interrupt.check()?;
         if let Some(id) = self.column_for(part)? {
             *part = Raw::Column(id);
             return Ok(true);
@@ -164,12 +171,16 @@ impl Grouping<'_> {
             _ => return Ok(None),
         };
         // Two calls with volatile operands have two values, however they are written.
-        let mut known = self.aggregates.iter().filter(|_| !operands.iter().any(must_run_once));
-        let id = known
+        let may_share = !operands.iter().any(must_run_once);
+        let similar = self.positions.entry(Raw::fingerprint(&operands)).or_default();
+        let id = similar
+            .iter()
+            .filter_map(|at| self.aggregates.get(*at))
             .find(|(_, a, b)| *a == call && *b == operands)
             .map(|(id, ..)| *id)
             .unwrap_or_else(|| {
                 let id = self.ids.add();
+                similar.extend(may_share.then_some(self.aggregates.len()));
                 self.aggregates.push((id, call, operands));
                 id
             });

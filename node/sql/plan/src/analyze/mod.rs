@@ -150,6 +150,8 @@ pub(crate) struct Analyzer<'a> {
     /// The number of subexpressions that were analyzed, and of those in windows.
     terms: usize,
     window_terms: usize,
+    /// The number of columns in the select lists and FROM items so far.
+    columns: usize,
     /// See [`QueryPlan`](crate::physical::QueryPlan).
     locks: bool,
     locks_rows: bool,
@@ -206,6 +208,7 @@ impl<'a> Analyzer<'a> {
             in_aggregate: false,
             terms: 0,
             window_terms: 0,
+            columns: 0,
             locks: false,
             locks_rows: false,
             has_nested: false,

@@ -98,6 +98,7 @@ impl Analyzer<'_> {
     ) -> Result<Vec<OutputItem>> {
         let mut items = Vec::new();
         for item in list {
+            let before = items.len();
             match item {
                 ast::SelectItem::Expr { expr, alias } => {
                     let typed = self.expr(scope, expr, SELECT)?;
@@ -135,6 +136,7 @@ impl Analyzer<'_> {
                     items.extend(fields.into_iter().map(|(name, it)| make_item(scope, it, name)));
                 }
             }
+            self.count_columns(items.len() - before)?;
         }
         Ok(items)
     }

@@ -24,6 +24,8 @@ use crate::physical::{
 const UNION_BRANCHES: usize = 64;
 /// The maximum number of ORs of a scan for which a union is tried. Each try copies all conditions.
 const UNIONS_TRIED: usize = 16;
+/// The maximum nesting depth of unions.
+const UNION_DEPTH: usize = 3;
 /// The rows that a smaller table is costed with. It may have grown many times since its ANALYZE.
 const SMALL_TABLE_ROWS: f64 = 100.0;
 /// The assumed share of rows in a partial index, at most.
@@ -133,6 +135,8 @@ struct Selection<'a> {
     conditions: &'a [Expr],
     /// The wanted order, in terms of positions.
     order: &'a [SortKey],
+    /// The number of unions in whose branches it is.
+    unions: usize,
 }
 
 impl Selection<'_> {
@@ -282,7 +286,7 @@ impl Selection<'_> {
                 }
             }
         }
-        if self.base.hint.is_none() {
+        if self.base.hint.is_none() && self.unions < UNION_DEPTH {
             let ors = self.conditions.iter().filter(|it| matches!(it, Expr::Or(..)));
             candidates.extend(ors.take(UNIONS_TRIED).filter_map(|it| self.union(it)));
         }
@@ -304,10 +308,12 @@ impl Selection<'_> {
         let shared = self.conditions.iter().filter(|it| matches!(it, Expr::Compare(CmpOp::Eq, ..)));
         let (mut scans, mut entries, mut search) = (Vec::new(), 0.0, 0.0);
         for branch in branches {
+            self.optimizer.settings.interrupt.check().ok()?;
+            let unions = self.unions + 1;
             let conditions: Vec<Expr> =
                 branch.and_operands().into_iter().chain(shared.clone()).cloned().collect();
             let mut candidates =
-                Selection { base: &base, conditions: &conditions, order: &[], ..*self }
+                Selection { base: &base, conditions: &conditions, order: &[], unions, ..*self }
                     .candidates();
             // The union checks the whole condition on each row.
             for it in &mut candidates {
@@ -344,9 +350,14 @@ impl Optimizer<'_> {
         };
         let order: Vec<SortKey> =
             goal.order.iter().filter(|_| self.settings.is_enabled).map_while(bound).collect();
-        let candidates =
-            Selection { optimizer: self, base: &base, conditions: &conditions, order: &order }
-                .candidates();
+        let candidates = Selection {
+            optimizer: self,
+            base: &base,
+            conditions: &conditions,
+            order: &order,
+            unions: 0,
+        }
+        .candidates();
         let is_looked_up = conditions.iter().any(
             |it| matches!(it, Expr::InSlot { slot, .. } if *slot >= self.estimator.first_key_slot),
         );

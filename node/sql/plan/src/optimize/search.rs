@@ -20,6 +20,8 @@ use crate::rewrite::Pushdown;
 
 /// The number of steps that one level of the search tries, at most.
 const STEPS_PER_LEVEL: usize = 1024;
+/// The maximum number of a step's keys that are each tried for a lookup of their own.
+const SINGLE_KEYS_TRIED: usize = 32;
 /// The factor on the cost of a step that departs from the written order, which so wins a tie.
 const REORDER_PENALTY: f64 = 1.05;
 /// The factor on the cost of reading all of a former subquery without statistics. Its table may be
@@ -320,7 +322,8 @@ impl Search<'_, '_, '_> {
             wanted.push((Vec::new(), false));
         } else if self.optimizer.settings.is_enabled && !input.kind().keeps_right() {
             wanted.extend((!keys.is_empty()).then(|| (keys.clone(), true)));
-            wanted.extend(keys.iter().filter(|_| keys.len() > 1).map(|key| (vec![*key], true)));
+            let single = keys.iter().filter(|_| keys.len() > 1).take(SINGLE_KEYS_TRIED);
+            wanted.extend(single.map(|key| (vec![*key], true)));
             // A value of a wider type gives a range of such a column, and not a key.
             let is_widened = self.graph.listed(&keys).filter_map(|it| it.key_for(at)).any(|key| {
                 matches!(key.right.0, Expr::Cast { from: SqlType::Date | SqlType::Timestamp, .. })
