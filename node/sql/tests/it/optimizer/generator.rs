@@ -166,7 +166,7 @@ impl Generator {
                 items[3] = format!("rank() OVER (PARTITION BY {} ORDER BY {})", items[0], items[1])
             }
             8 => items[3] = format!("row_number() OVER (ORDER BY {})", items[..3].join(", ")),
-            9 => items[3] = self.window(&items[..3]),
+            9 => items[3] = self.window(&items),
             5..8 => {
                 let all = [own.as_slice(), outer].concat();
                 (items[2], items[3]) = (self.scalar(0, &all), self.scalar(depth, &all));
@@ -179,8 +179,8 @@ impl Generator {
     }
 
     /// Draws a window function over the other columns, whose equal rows it cannot tell apart.
-    fn window(&mut self, columns: &[String]) -> String {
-        let (all, first, last) = (columns.join(", "), &columns[0], &columns[2]);
+    fn window(&mut self, [first, second, last, _]: &[String; 4]) -> String {
+        let all = format!("{first}, {second}, {last}");
         let partition =
             if self.one_in(2) { format!("PARTITION BY {first}") } else { String::new() };
         let function = self.pick(&["sum", "count", "min"]);
