@@ -126,6 +126,20 @@ fn wildcards_do_not_multiply_without_bound() {
 }
 
 #[test]
+fn a_long_list_is_not_copied_to_every_branch_of_a_union() {
+    let (_cluster, mut root) = cluster();
+    let filters = |values: usize| {
+        let union = ["SELECT k FROM t"; 100].join(" UNION ALL ");
+        let list = Vec::from_iter((0..values).map(|it| it.to_string())).join(",");
+        format!("EXPLAIN SELECT * FROM ({union}) x WHERE k IN ({list})")
+    };
+    for (values, is_above) in [(10, false), (5000, true)] {
+        let plan = must(&mut root, &filters(values));
+        assert_eq!(plan.iter().any(|line| line.contains("• filter")), is_above, "{plan:#?}");
+    }
+}
+
+#[test]
 fn depth_is_refused() {
     for (open, inner, close) in [
         ("(", "1", ")"),

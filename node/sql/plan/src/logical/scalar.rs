@@ -19,6 +19,16 @@ fn depth(e: &Expr) -> usize {
     below + 1
 }
 
+/// Returns the number of subexpressions.
+pub(crate) fn terms(e: &Expr) -> usize {
+    let mut count = 0;
+    e.any(&mut |_| {
+        count += 1;
+        false
+    });
+    count
+}
+
 /// Adds the columns that an expression reads to a set.
 pub(crate) fn add_columns(e: &Expr, columns: &mut ColumnSet) {
     e.any(&mut |part| {

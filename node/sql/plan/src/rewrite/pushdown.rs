@@ -6,13 +6,15 @@ use crdb_value::stack::maybe_grow;
 use super::conditions::implied_for;
 use super::outer_joins::reduce_join;
 use crate::logical::scalar::{
-    equality, is_leakproof, may_fail, reads, rename, respects_equality, substitute,
+    equality, is_leakproof, may_fail, reads, rename, respects_equality, substitute, terms,
 };
 use crate::logical::{ColumnId, ColumnIds, Join, Node, Op, Query, SetOp};
 use crate::physical::{JoinKind, SetKind};
 
 /// The maximum length of an IN list that is copied to an equal column. It is tested item by item.
 const COPIED_LIST_ITEMS: usize = 100;
+/// The maximum number of terms in the copies of conditions for all branches of a set operation.
+const BRANCH_TERMS: usize = 250_000;
 
 pub(super) fn push_down(query: &mut Query, _: &mut ColumnIds) {
     let pushdown = Pushdown::new(query.first_slot + query.slots.len());
@@ -121,7 +123,17 @@ impl Pushdown {
         // Only a union returns a row for each row of its inputs.
         let is_safe = |e: &Expr| set.kind == SetKind::Union || !may_fail(e);
         let passes = |e: &Expr| set.is_union_all() || respects_equality(e) && is_safe(e);
-        let (passing, stuck): (Vec<_>, Vec<_>) = conditions.into_iter().partition(passes);
+        let mut branches = 0;
+        for input in &set.inputs {
+            input.node.each_node(&mut |it| branches += usize::from(matches!(it, Node::SetOp(_))));
+        }
+        let (mut room, mut is_full) = (BRANCH_TERMS / (branches + 2), false);
+        let (passing, stuck): (Vec<_>, Vec<_>) = conditions.into_iter().partition(|e| {
+            // One that may fail must not overtake a long one that may guard it.
+            let rest = room.checked_sub(terms(e)).filter(|_| !(is_full && may_fail(e)));
+            is_full |= rest.is_none();
+            rest.filter(|_| passes(e)).inspect(|rest| room = *rest).is_some()
+        });
         for input in &mut set.inputs {
             let own = |id| Some(*input.columns.get(set.columns.iter().position(|it| *it == id)?)?);
             let mut conditions = passing.clone();
