@@ -28,6 +28,10 @@ SELECT DISTINCT ON (k) k, unnest(ARRAY['x', 'y']) FROM t ORDER BY k
 
 WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT max(n) + 1 FROM r WHERE n < 3) SELECT * FROM r
 
+WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT max(n) + 1 FROM r HAVING max(n) < 3) SELECT * FROM r
+
+WITH RECURSIVE r(n) AS (SELECT 1 UNION SELECT max(n) + 1 FROM r WHERE n < 3) SELECT * FROM r
+
 SELECT generate_series(1, 'NaN'::numeric)
 
 SELECT generate_series(1, 2, 'Infinity'::numeric)

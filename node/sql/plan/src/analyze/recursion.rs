@@ -1,11 +1,9 @@
 //! The rules of WITH RECURSIVE: the order of its queries, and where one may read itself.
 
-use crdb_settings::Dialect;
 use crdb_sqlfront::ast::{self, Visitor};
 use crdb_value::{Result, SqlError, SqlState};
 
 use crate::logical::{Node, Op, Source};
-use crate::physical::SetKind;
 
 /// Collects the unqualified names in FROM clauses, and those that inner WITH clauses define.
 #[derive(Default)]
@@ -54,37 +52,24 @@ pub(super) fn definition_order(with: &ast::With) -> Vec<&ast::Cte> {
     ordered
 }
 
-/// Fails if the recursive term of the query with this number reads it where it could go on without
-/// new rows. CockroachDB's dialect refuses only what always does: an aggregate without GROUP BY.
-pub(super) fn check_recursive_term(term: &Node, number: usize, dialect: Dialect) -> Result<()> {
-    let recurs = |node: &Node| {
-        node.any(&mut |it| matches!(it, Node::Source { source: Source::WorkTable(own), .. } if *own == number))
-    };
-    let (is_strict, mut refusal) = (dialect == Dialect::PostgreSql, None);
-    term.each_node(&mut |node| {
-        let found = match node {
-            Node::Unary(Op::Aggregate(it), input)
-                if (it.groups.is_empty() || is_strict && !it.aggs.is_empty()) =>
-            {
-                let mut own = &**input;
-                // An aggregate over a subquery that reads it is valid.
-                while let Node::Unary(Op::Filter(_) | Op::Apply(_) | Op::Expand(_), input) = own {
-                    own = input;
-                }
-                (recurs(own) && !matches!(own, Node::Unary(..))).then_some(
-                    "aggregate functions are not allowed in a recursive query's recursive term",
-                )
-            }
-            Node::Join(join) if is_strict => (join.kind.keeps_left() && recurs(&join.right)
-                || join.kind.keeps_right() && recurs(&join.left))
-            .then_some("a recursive reference must not appear within an outer join"),
-            Node::SetOp(set) if is_strict && set.kind == SetKind::Except => {
-                let [_, right] = &set.inputs;
-                recurs(&right.node).then_some("a recursive reference must not appear within EXCEPT")
-            }
-            _ => None,
-        };
-        refusal = refusal.or(found);
-    });
-    refusal.map_or(Ok(()), |message| Err(SqlError::new(SqlState::INVALID_RECURSION, message)))
+/// Fails if the recursive term of a UNION ALL never ends, because it aggregates the query with this
+/// number into one row, which no condition can remove. PostgreSQL refuses more, but releases have
+/// run the other forms.
+pub(super) fn check_recursive_term(mut term: &Node, number: usize) -> Result<()> {
+    while let Node::Unary(Op::Compute(_) | Op::Apply(_) | Op::Sort(_), input) = term {
+        term = input;
+    }
+    let Node::Unary(Op::Aggregate(aggregate), input) = term else { return Ok(()) };
+    let mut own = &**input;
+    while let Node::Unary(Op::Filter(_) | Op::Apply(_), input) = own {
+        own = input;
+    }
+    let is_work_table = |it: &Node| matches!(it, Node::Source { source: Source::WorkTable(it), .. } if *it == number);
+    // An aggregate over a subquery that reads it is valid.
+    let recurs = !matches!(own, Node::Unary(..)) && own.any(&mut |it| is_work_table(it));
+    if !recurs || !aggregate.groups.is_empty() {
+        return Ok(());
+    }
+    let message = "aggregate functions are not allowed in a recursive query's recursive term";
+    Err(SqlError::new(SqlState::INVALID_RECURSION, message))
 }

@@ -234,8 +234,8 @@ impl Analyzer<'_> {
         }
         let types: Vec<SqlType> = columns.iter().map(|column| column.ty).collect();
         // A stored view keeps working, whatever an earlier release has accepted.
-        if self.views.open.is_empty() || self.views.is_definition {
-            check_recursive_term(&step.plan.node, number, self.info.env.dialect)
+        if *all && (self.views.open.is_empty() || self.views.is_definition) {
+            check_recursive_term(&step.plan.node, number)
                 .map_err(|error| error.with_position(pos.0))?;
         }
         let inputs = [first.plan, self.convert(step, &types)?];
