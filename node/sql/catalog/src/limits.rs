@@ -52,6 +52,13 @@ crdb_settings::limits! {
         /// The columns that the select lists and FROM items of a statement may have in total; more
         /// fails with 54011.
         pub statement_columns: usize = 1_000_000, min 1_000_000;
+        /// The subexpressions that a statement may expand to; more fails with 54001.
+        pub statement_terms: usize = 3_000_000, min 3_000_000;
+        /// The bytes of large constants that planning computes. Further ones are left to execution.
+        pub folded_bytes: usize = 64 << 20, min 64 << 20;
+        /// The bytes that the values of one column may take in the keys that a scan's lists expand
+        /// to; more fails with 54000.
+        pub listed_key_bytes: usize = 256 << 20, min 256 << 20;
         /// The maximum number of grouping sets in a query; more fails with 54001.
         pub grouping_sets: usize = 4096, min 4096;
         /// The maximum number of named prepared statements in a session; more fails with 54000.
@@ -66,6 +73,9 @@ crdb_settings::limits! {
         /// references; more fails with 54000. Such a match can take quadratic time and cannot
         /// yield.
         pub backtracking_bytes: usize = 8 << 10, min 64;
+        /// The maximum total size of the values that a list of expressions computes for one row;
+        /// more fails with 54000.
+        pub computed_bytes: usize = 512 << 20, min 512 << 20;
         /// The maximum size of a string that a function builds; more fails with 54000.
         pub string_bytes: usize = 16 << 20, min 16 << 20;
         /// The maximum total size of the operands of one function or operator; more fails with

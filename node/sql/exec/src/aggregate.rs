@@ -1,7 +1,7 @@
 //! Streaming aggregation, for input that is ordered by the grouping columns.
 
 use crdb_sql_expr::program::Aggregation;
-use crdb_sql_expr::{AggCall, EvalCtx, Expr};
+use crdb_sql_expr::{AggCall, EvalCtx, Expr, eval_all};
 use crdb_value::{Result, Row};
 
 use super::ExecCtx;
@@ -75,8 +75,7 @@ impl Operator for AggregateOp<'_> {
                 if !self.is_in_current_group(&ctx.eval(), &row)? {
                     self.end_group(ctx, &mut out).await?;
                     let eval = ctx.eval();
-                    let key =
-                        self.groups.iter().map(|e| e.eval(&eval, &row)).collect::<Result<_>>()?;
+                    let key = eval_all(self.groups, &eval, &row)?;
                     self.current = Some((key, self.aggregator.new_group()));
                 }
                 if let Some((_, group)) = &mut self.current {

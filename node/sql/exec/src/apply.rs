@@ -1,8 +1,9 @@
 //! The apply operator: runs correlated subqueries and async functions once per input row, and
 //! appends their values to the row.
 
-use crdb_sql_expr::{CmpOp, compare_rows};
+use crdb_sql_expr::{CmpOp, compare_rows, eval_all};
 use crdb_sql_plan::physical::{ApplyItem, ApplyKind, ColumnDefault, SubqueryKind};
+use crdb_sql_runtime::memory::out_of_memory;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 use futures::FutureExt as _;
 
@@ -64,6 +65,7 @@ pub(super) async fn apply(
     items: &[ApplyItem],
     build: BuildFn,
 ) -> Result<Row> {
+    let mut bytes = 0;
     for item in items {
         if let Some(when) = &item.when
             && !when.eval_bool(&ctx.eval(), &row)?
@@ -71,8 +73,7 @@ pub(super) async fn apply(
             row.push(Datum::Null);
             continue;
         }
-        let operands: Row =
-            item.operands.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?;
+        let operands: Row = eval_all(&item.operands, &ctx.eval(), &row)?;
         let before = ctx.memory;
         let value = match &item.kind {
             ApplyKind::Subquery(kind, plan, columns) => {
@@ -89,7 +90,12 @@ pub(super) async fn apply(
             ApplyKind::Value => Ok(operands.into_iter().next().unwrap_or_default()),
         };
         ctx.memory = before;
-        row.push(value?);
+        let value = value?;
+        bytes += value.memory();
+        if bytes > ctx.limits.memory_bytes {
+            return Err(out_of_memory(ctx.limits.memory_bytes));
+        }
+        row.push(value);
     }
     Ok(row)
 }

@@ -1,6 +1,6 @@
 //! Building, filtering and projecting batches of rows, and evaluating LIMIT and OFFSET.
 
-use crdb_sql_expr::{Expr, row_memory};
+use crdb_sql_expr::{Expr, eval_all, row_memory};
 use crdb_sql_runtime::memory::out_of_memory;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
@@ -84,7 +84,7 @@ pub(super) async fn project(
     {
         ctx.yield_budget.spend().await?;
         let eval = ctx.eval();
-        out.push(exprs.iter().map(|e| e.eval(&eval, &row)).collect::<Result<_>>()?)?;
+        out.push(eval_all(exprs, &eval, &row)?)?;
     }
     Ok(out.rows)
 }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crdb_sql_expr::SlotValue;
+use crdb_sql_expr::{SlotValue, eval_all};
 use crdb_sql_plan::physical::{Plan, QueryPlan, SlotKind, SlotPlan, SubqueryKind};
 use crdb_value::{Datum, Result, Row, SqlError};
 
@@ -116,7 +116,7 @@ impl ExecCtx<'_> {
         for exprs in exprs {
             self.yield_budget.spend().await?;
             let eval = self.eval();
-            let row: Row = exprs.iter().map(|e| e.eval(&eval, &[])).collect::<Result<_>>()?;
+            let row: Row = eval_all(exprs, &eval, &[])?;
             self.hold_row(&row)?;
             rows.push(row);
         }

@@ -1,7 +1,7 @@
 //! Set-returning functions, such as `generate_series` and `unnest`.
 
 use crdb_sql_expr::func::{json, op, regexp_matches, regexp_split};
-use crdb_sql_expr::{EvalCtx, Expr, SrfKind};
+use crdb_sql_expr::{EvalCtx, Expr, SrfKind, eval_all};
 use crdb_sql_runtime::memory::HeldBytes;
 use crdb_value::{Datum, Decimal, Json, Result, Row, SqlError, SqlState, SqlType};
 
@@ -54,8 +54,7 @@ impl<'p> ProjectSetOp<'p> {
         (self.results, self.held) = (Vec::new(), HeldBytes::default());
         let Some(row) = self.input.next(ctx).await? else { return Ok(false) };
         for (kind, args) in self.calls {
-            let args: Row =
-                args.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?;
+            let args: Row = eval_all(args, &ctx.eval(), &row)?;
             let results = call(&ctx.eval(), *kind, &args)?;
             if let Results::List(values) = &results {
                 ctx.hold(&mut self.held, size_of_val(values.as_slice()))?;

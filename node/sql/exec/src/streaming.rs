@@ -1,7 +1,7 @@
 //! The small operators that process one batch at a time.
 
-use crdb_sql_expr::Expr;
-use crdb_value::{Datum, Result, Row, SqlState};
+use crdb_sql_expr::{Expr, eval_all};
+use crdb_value::{Datum, Row, SqlState};
 
 use super::ExecCtx;
 use super::batch::{OutputBatch, project, retain_matching, row_count};
@@ -27,7 +27,7 @@ impl Operator for ValuesOp<'_> {
             {
                 ctx.yield_budget.spend().await?;
                 let eval = ctx.eval();
-                out.push(exprs.iter().map(|e| e.eval(&eval, &[])).collect::<Result<_>>()?)?;
+                out.push(eval_all(exprs, &eval, &[])?)?;
             }
             Ok((!out.rows.is_empty()).then_some(out.rows))
         })
@@ -176,9 +176,7 @@ impl Operator for DistinctOp<'_> {
                 ctx.yield_budget.spend().await?;
                 let key = match self.on {
                     None => row.clone(),
-                    Some(on) => {
-                        on.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?
-                    }
+                    Some(on) => eval_all(on, &ctx.eval(), &row)?,
                 };
                 if self.last_key.as_ref() != Some(&key) {
                     self.last_key = Some(key);

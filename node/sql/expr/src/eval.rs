@@ -9,6 +9,9 @@ use crdb_value::{Datum, Record, Result, SqlError, SqlState, cast};
 use super::slot_rows::{any_all, compare_rows};
 use super::{EvalCtx, Expr, SlotValue};
 
+/// The number of a call's operands between two checks of their size.
+const OPERANDS_PER_CHECK: usize = 8;
+
 /// Fails if the operands together exceed the size limit.
 fn check_size<'d>(ctx: &EvalCtx<'_>, operands: impl IntoIterator<Item = &'d Datum>) -> Result<()> {
     let max = ctx.env.node.limits.operand_bytes;
@@ -23,6 +26,30 @@ fn check_size<'d>(ctx: &EvalCtx<'_>, operands: impl IntoIterator<Item = &'d Datu
         SqlState::PROGRAM_LIMIT,
         format!("the operands of an expression exceed the limit of {max} bytes"),
     ))
+}
+
+/// Evaluates a list of expressions. Fails as soon as the values that it computes are too large
+/// together, which is before any account sees them.
+pub fn eval_all(exprs: &[Expr], ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Vec<Datum>> {
+    let (mut values, mut bytes) = (Vec::with_capacity(exprs.len()), 0);
+    for e in exprs {
+        let value = e.eval(ctx, row)?;
+        if !matches!(e, Expr::Column(_) | Expr::Const(_) | Expr::Param(_)) {
+            bytes += value.memory();
+            check_computed(ctx, bytes)?;
+        }
+        values.push(value);
+    }
+    Ok(values)
+}
+
+fn check_computed(ctx: &EvalCtx<'_>, bytes: usize) -> Result<()> {
+    let max = ctx.env.node.limits.computed_bytes;
+    if bytes <= max {
+        return Ok(());
+    }
+    let message = format!("the values of a list of expressions exceed {max} bytes");
+    Err(SqlError::new(SqlState::PROGRAM_LIMIT, message))
 }
 
 fn checked_record(ctx: &EvalCtx<'_>, record: Record) -> Result<Datum> {
@@ -193,8 +220,7 @@ impl Expr {
                 cast::apply_typmod(value, *to, *explicit)?
             }
             Self::Array { elem, items } => {
-                let items: Vec<Datum> =
-                    items.iter().map(|i| i.eval(ctx, row)).collect::<Result<_>>()?;
+                let items = eval_all(items, ctx, row)?;
                 check_size(ctx, &items)?;
                 Datum::array(*elem, items)
             }
@@ -222,7 +248,7 @@ impl Expr {
             }
             Self::InSlot { left, slot, op, all } => {
                 let rows = ctx.slot_rows(*slot)?;
-                let left = left.iter().map(|e| e.eval(ctx, row)).collect::<Result<Vec<Datum>>>()?;
+                let left = eval_all(left, ctx, row)?;
                 bool_to_datum(rows.compare(*op, *all, &left)?)
             }
             Self::Quantified { left, op, array, all } => {
@@ -248,11 +274,11 @@ impl Expr {
                     .unwrap_or_default()
             }
             Self::Record(fields, items) => {
-                let values = items.iter().map(|i| i.eval(ctx, row)).collect::<Result<_>>()?;
+                let values = eval_all(items, ctx, row)?;
                 checked_record(ctx, Record { fields: Arc::clone(fields), values })?
             }
             Self::Let { values, body } => {
-                let bound = values.iter().map(|e| e.eval(ctx, row)).collect::<Result<Vec<_>>>()?;
+                let bound = eval_all(values, ctx, row)?;
                 body.eval(&EvalCtx { bound: &bound, ..*ctx }, row)?
             }
             Self::Bound(at) => {
@@ -267,10 +293,17 @@ impl Expr {
             return Err(SqlError::internal("not a call"));
         };
         let mut values = Vec::with_capacity(args.len());
+        let mut bytes = 0;
         for arg in args {
             let value = arg.eval(ctx, row)?;
             if func.0.strict && value.is_null() {
                 return Ok(Datum::Null);
+            }
+            // A variadic call must not compute all its operands before it fails.
+            if values.len() % OPERANDS_PER_CHECK == OPERANDS_PER_CHECK - 1 {
+                let recent = values.iter().rev().take(OPERANDS_PER_CHECK);
+                bytes += recent.map(Datum::memory).sum::<usize>();
+                check_computed(ctx, bytes)?;
             }
             values.push(value);
         }

@@ -25,7 +25,7 @@ pub use comparison::CmpOp;
 pub use context::{EvalCtx, SlotValue};
 use crdb_value::{Datum, Fields, SqlType, TypeSpec};
 pub use env::{Env, NodeEnv, RandomState, TxnVariables, VarChange, backend_pid};
-pub use eval::srf_not_allowed;
+pub use eval::{eval_all, srf_not_allowed};
 pub(crate) use slot_rows::any_all;
 pub use slot_rows::{RowTest, SlotRows, compare_rows};
 pub use vars::{DUMPED_DIALECT, Vars};

@@ -140,6 +140,36 @@ fn a_long_list_is_not_copied_to_every_branch_of_a_union() {
 }
 
 #[test]
+fn short_statements_do_not_expand_without_bound() {
+    let list = |count: usize, item: &dyn Fn(usize) -> String| {
+        Vec::from_iter((1..count).map(item)).join(", ")
+    };
+    let long = format!("id IN ({})", list(20_000, &|n| n.to_string()));
+    let joined = |n| format!("c{n} AS (SELECT id FROM c{0} p JOIN c{0} q USING (id))", n - 1);
+    let large = list(50, &|n| format!("repeat('x', 15000000 + {n})"));
+    for (sql, expected) in [
+        (
+            format!("SELECT {long} FROM t GROUP BY {}", list(1000, &|_| "1".to_owned())),
+            SqlState::STATEMENT_TOO_COMPLEX,
+        ),
+        (
+            format!("WITH c0 AS (TABLE t), {} SELECT * FROM c39 FOR UPDATE", list(40, &joined)),
+            SqlState::TOO_MANY_COLUMNS,
+        ),
+        (
+            format!(
+                "WITH c AS NOT MATERIALIZED (SELECT 1 FROM t WHERE {long}) SELECT FROM {}",
+                list(200, &|n| format!("c c{n}"))
+            ),
+            SqlState::STATEMENT_TOO_COMPLEX,
+        ),
+        (format!("SELECT {large}"), SqlState::PROGRAM_LIMIT),
+    ] {
+        assert_eq!(code(&sql), Some(expected), "{}", &sql[..60]);
+    }
+}
+
+#[test]
 fn depth_is_refused() {
     for (open, inner, close) in [
         ("(", "1", ")"),

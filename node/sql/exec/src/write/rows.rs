@@ -6,7 +6,7 @@ use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::encoding::{
     checked_row_key, decode_row_key, encode_row_key, format_implicit_key,
 };
-use crdb_sql_expr::Expr;
+use crdb_sql_expr::{Expr, eval_all};
 use crdb_sql_plan::physical::{AlterationRules, RowConversion, TableRules};
 use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
 
@@ -173,7 +173,7 @@ pub(super) async fn evaluate_returning(
     for row in rows {
         ctx.yield_budget.spend().await?;
         let eval = ctx.eval();
-        let row: Row = exprs.iter().map(|e| e.eval(&eval, row)).collect::<Result<_>>()?;
+        let row: Row = eval_all(exprs, &eval, row)?;
         ctx.hold_row(&row)?;
         out.push(row);
     }

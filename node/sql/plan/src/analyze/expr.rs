@@ -13,6 +13,7 @@ use super::comparison::no_operator;
 use super::raw::{Raw, SharedOperands, Typed, boolean, has_srf, lower};
 use super::scope::{Clause, Scope};
 use super::types::{common_type, has_session_input};
+use crate::logical::scalar::folded;
 
 pub(super) fn comparison(op: &BinaryOp) -> Option<CmpOp> {
     Some(match op {
@@ -25,9 +26,6 @@ pub(super) fn comparison(op: &BinaryOp) -> Option<CmpOp> {
         _ => return None,
     })
 }
-
-/// The number of subexpressions between two checks of the interrupt.
-const TERMS_PER_CHECK: usize = 32;
 
 /// Returns the spelling of a built-in operator as a static string.
 fn operator_name(op: &BinaryOp) -> Option<&'static str> {
@@ -42,17 +40,13 @@ impl Analyzer<'_> {
         e: &ast::Expr,
         clause: Clause,
     ) -> Result<Typed> {
-        self.terms += 1;
-        if self.terms.is_multiple_of(TERMS_PER_CHECK) {
-            self.info.interrupt.check()?;
-        }
+        self.count_terms(1)?;
         let typed = crdb_value::stack::maybe_grow(|| self.expr_inner(scope, e, clause))?;
         Ok(self.fold(typed))
     }
 
-    /// Folds a constant expression. One that fails is kept, so that it fails only if it is
-    /// evaluated.
-    fn fold(&self, typed: Typed) -> Typed {
+    /// Folds a constant expression. See [`folded`].
+    fn fold(&mut self, typed: Typed) -> Typed {
         let simple = matches!(
             typed.expr,
             Raw::Binary(..)
@@ -64,10 +58,10 @@ impl Analyzer<'_> {
         if !simple || !typed.expr.is_constant() {
             return typed;
         }
-        let ctx = crdb_sql_expr::EvalCtx::new(self.info.env);
-        match lower(typed.expr.clone()).and_then(|expr| expr.eval(&ctx, &[])) {
-            Ok(value) => Typed { expr: Raw::Const(value), spec: typed.spec },
-            Err(_) => typed,
+        let e = lower(typed.expr.clone()).ok();
+        match e.and_then(|e| folded(&e, self.info.env, &mut self.folded_bytes)) {
+            Some(value) => Typed { expr: Raw::Const(value), spec: typed.spec },
+            None => typed,
         }
     }
 

@@ -128,7 +128,8 @@ impl Analyzer<'_> {
         when: Option<&Raw>,
         items: &mut Items,
     ) -> Result<ColumnId> {
-        let (column, when) = (self.ids.add(), when.cloned().map(lower).transpose()?);
+        let when = when.map(|it| self.copy_of(it).and_then(lower)).transpose()?;
+        let column = self.ids.add();
         items.items.push(Item { column, kind, operands: lower_all(operands)?, when });
         Ok(column)
     }
@@ -229,6 +230,9 @@ impl Analyzer<'_> {
             return Ok(value.clone());
         }
         let plan = sub.plan.copy(&mut self.ids);
+        if Arc::strong_count(&sub.plan) > 1 {
+            self.count_copy(&plan.node)?;
+        }
         let value = match sub.kind {
             kind if sub.correlated => {
                 Raw::Column(self.add_item(ItemKind::Subquery(kind, plan), operands, when, items)?)

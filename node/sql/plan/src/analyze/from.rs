@@ -31,18 +31,6 @@ impl Analyzer<'_> {
         Ok((plan, scope))
     }
 
-    /// Counts columns against the statement's limit. Each `*` can double their number.
-    pub(super) fn count_columns(&mut self, count: usize) -> Result<()> {
-        self.columns += count;
-        let limit = self.info.limits.statement_columns;
-        if self.columns <= limit {
-            return Ok(());
-        }
-        let message = format!("the queries of the statement have more than {limit} columns");
-        Err(SqlError::new(SqlState::TOO_MANY_COLUMNS, message)
-            .with_hint("Select only the columns that are needed."))
-    }
-
     fn table_expr_inner(&mut self, e: &ast::TableExpr) -> Result<(Node, Scope)> {
         match e {
             ast::TableExpr::Table(table) => {

@@ -58,6 +58,7 @@ impl Analyzer<'_> {
                 }
             }
         }
+        marked.error.map_or(Ok(()), Err)?;
         let locking = Locking { scans: marked.scans, has_limit: query.limit.is_some() };
         plan.update(|plan| plan.then(Op::Lock(locking)));
         Ok(marked.unchecked)
@@ -108,6 +109,10 @@ impl Analyzer<'_> {
                     return LockTargets::default();
                 };
                 let mut copy = shared.inlined(arguments, columns, &mut self.ids);
+                if let Err(error) = self.count_copy(&copy) {
+                    marked.error = Some(error);
+                    return LockTargets::default();
+                }
                 let found = self.mark(&mut copy, name, lock, marked);
                 if found.scan {
                     *node = copy;
@@ -149,6 +154,8 @@ struct Marked {
     scans: Vec<Expr>,
     /// The tables of those that were not analyzed as locked.
     unchecked: Vec<Arc<TableDesc>>,
+    /// The error that has kept a WITH query from being copied.
+    error: Option<SqlError>,
 }
 
 /// The result of searching a plan for scans to lock.

@@ -47,6 +47,7 @@ mod rules;
 mod scope;
 mod select;
 mod sequence;
+mod size;
 mod srf;
 mod subquery;
 mod table;
@@ -152,6 +153,8 @@ pub(crate) struct Analyzer<'a> {
     window_terms: usize,
     /// The number of columns in the select lists and FROM items so far.
     columns: usize,
+    /// The bytes of the constants that folding has made.
+    folded_bytes: usize,
     /// See [`QueryPlan`](crate::physical::QueryPlan).
     locks: bool,
     locks_rows: bool,
@@ -209,6 +212,7 @@ impl<'a> Analyzer<'a> {
             terms: 0,
             window_terms: 0,
             columns: 0,
+            folded_bytes: 0,
             locks: false,
             locks_rows: false,
             has_nested: false,

@@ -228,11 +228,11 @@ impl Analyzer<'_> {
         list: &[ast::Expr],
         items: &[OutputItem],
     ) -> Result<Vec<Raw>> {
-        let mut groups = Vec::new();
+        let (mut groups, mut columns) = (Vec::new(), Vec::<Column>::new());
+        columns.extend(items.iter().filter(|_| !list.is_empty()).map(|i| i.column.clone()));
         for e in list {
             // A table column takes precedence over an output name. A number means an output column.
             let by_number = matches!(e, ast::Expr::Literal(ast::Literal::Number(_), _));
-            let columns: Vec<Column> = items.iter().map(|i| i.column.clone()).collect();
             let typed = if by_number {
                 None
             } else {
@@ -252,9 +252,10 @@ impl Analyzer<'_> {
                 None => {
                     let at = output_position(e, &columns)?;
                     let item = at.and_then(|at| items.get(at));
-                    item.map(|i| i.typed.clone()).ok_or_else(|| {
+                    let item = item.ok_or_else(|| {
                         SqlError::internal("a GROUP BY item names no output column")
-                    })?
+                    })?;
+                    Typed { expr: self.copy_of(&item.typed.expr)?, spec: item.typed.spec }
                 }
             };
             let reads_aggregate = |it: &Unplanned| {

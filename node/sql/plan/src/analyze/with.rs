@@ -265,10 +265,9 @@ impl Analyzer<'_> {
                     .iter_mut()
                     .skip(reads_at.map_or(usize::MAX, |at| at.saturating_sub(1)));
                 inner.for_each(|frame| frame.correlated = true);
-                Ok(Some(Relation {
-                    plan: relation.plan.copy(&mut self.ids),
-                    columns: relation.columns.clone(),
-                }))
+                let (plan, columns) = (relation.plan.copy(&mut self.ids), relation.columns.clone());
+                self.count_copy(&plan.node)?;
+                Ok(Some(Relation { plan, columns }))
             }
             Some(Cte::SelfReference { work_table, depth }) => {
                 let in_from = self

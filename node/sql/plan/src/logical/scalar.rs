@@ -1,9 +1,9 @@
 //! Properties of the expressions of a logical plan, and substitution in them.
 
 use crdb_sql_expr::func::Arg;
-use crdb_sql_expr::{CmpOp, Expr};
-use crdb_value::SqlType;
+use crdb_sql_expr::{CmpOp, Env, EvalCtx, Expr};
 use crdb_value::stack::maybe_grow;
+use crdb_value::{Datum, SqlType};
 
 use super::node::{ColumnId, ColumnSet, Definition};
 
@@ -12,6 +12,21 @@ use super::node::{ColumnId, ColumnSet, Definition};
 const SUBSTITUTED_TERMS: usize = 64;
 /// The maximum depth to which substitutions grow an expression.
 const SUBSTITUTED_DEPTH: usize = 64;
+/// The size up to which a folded constant takes about as much memory as its expression.
+const SMALL_CONSTANT_BYTES: usize = 256;
+
+/// Returns the value of a constant expression. One that fails is not folded, so that it fails only
+/// if it is evaluated. Nor is a large one, once the `bytes` of those before it are at their limit.
+pub(crate) fn folded(e: &Expr, env: &Env, bytes: &mut usize) -> Option<Datum> {
+    let value = e.eval(&EvalCtx::new(env), &[]).ok()?;
+    if value.memory() > SMALL_CONSTANT_BYTES {
+        if *bytes > env.node.limits.folded_bytes {
+            return None;
+        }
+        *bytes += value.memory();
+    }
+    Some(value)
+}
 
 fn depth(e: &Expr) -> usize {
     let mut below = 0;
@@ -20,7 +35,7 @@ fn depth(e: &Expr) -> usize {
 }
 
 /// Returns the number of subexpressions.
-pub(crate) fn terms(e: &Expr) -> usize {
+pub(crate) fn terms<U>(e: &Expr<U>) -> usize {
     let mut count = 0;
     e.any(&mut |_| {
         count += 1;

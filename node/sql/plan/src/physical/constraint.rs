@@ -411,7 +411,7 @@ impl Constraint {
                 }
                 continue;
             }
-            let values = part.values.evaluate(ctx)?;
+            let values = part.values.evaluate(ctx, prefixes.len())?;
             if prefixes.len().saturating_mul(values.len()) > max {
                 if has_rows {
                     return Ok((keys(prefixes), false));
@@ -497,13 +497,28 @@ impl KeyPart {
 }
 
 impl Values {
-    fn evaluate(&self, ctx: &EvalCtx<'_>) -> Result<Vec<Datum>> {
+    /// Returns the values other than NULL. Fails unless `copies` of each fit into memory.
+    fn evaluate(&self, ctx: &EvalCtx<'_>, copies: usize) -> Result<Vec<Datum>> {
+        let (limit, mut bytes) = (ctx.env.node.limits.listed_key_bytes, 0usize);
+        let mut counted = |value: Datum| {
+            bytes = bytes.saturating_add(value.memory().saturating_mul(copies));
+            if bytes <= limit {
+                return Ok(value);
+            }
+            let message = format!("a condition lists more than {limit} bytes of keys");
+            Err(SqlError::new(SqlState::PROGRAM_LIMIT, message)
+                .with_hint("Split the list over several statements."))
+        };
         let mut values = match self {
             Self::Null => return Ok(vec![Datum::Null]),
-            Self::Equal(e) => vec![e.eval(ctx, &[])?],
-            Self::In(list) => list.iter().map(|e| e.eval(ctx, &[])).collect::<Result<_>>()?,
+            Self::Equal(e) => vec![counted(e.eval(ctx, &[])?)?],
+            Self::In(list) => {
+                list.iter().map(|e| counted(e.eval(ctx, &[])?)).collect::<Result<_>>()?
+            }
             Self::AnyOf(e) => match e.eval(ctx, &[])? {
-                Datum::Array(array) => array.items.clone(),
+                Datum::Array(array) => {
+                    array.items.iter().cloned().map(counted).collect::<Result<_>>()?
+                }
                 _ => Vec::new(),
             },
             Self::Slot { .. } => Vec::new(),

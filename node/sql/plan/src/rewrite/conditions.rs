@@ -1,17 +1,18 @@
 //! The simplification of conditions, and the conditions that follow from an OR.
 
-use crdb_sql_expr::{CmpOp, Env, EvalCtx, Expr};
+use crdb_sql_expr::{CmpOp, Env, Expr};
 use crdb_value::civil::DAY;
 use crdb_value::datetime::{TS_INFINITY, TS_NEG_INFINITY};
 use crdb_value::stack::maybe_grow;
 use crdb_value::{Datum, SqlType};
 
-use crate::logical::scalar::{may_fail, reads};
+use crate::logical::scalar::{folded, may_fail, reads};
 use crate::logical::{ColumnId, ColumnIds, Node, Op, Query};
 
 /// Replaces the parameters with their values, and folds the constant expressions that result.
 pub(crate) fn bind_parameters(query: &mut Query, env: &Env, values: &[Datum]) {
     let has_param = |e: &Expr| e.any(&mut |it| matches!(it, Expr::Param(_)));
+    let (interrupt, mut bytes) = (query.interrupt.clone(), 0);
     query.rewrite_up(&mut |node| {
         node.each_expr_mut(&mut |e| {
             if !has_param(e) {
@@ -21,9 +22,11 @@ pub(crate) fn bind_parameters(query: &mut Query, env: &Env, values: &[Datum]) {
                 Expr::Param(at) => values.get(*at).cloned().map(Expr::Const),
                 _ => None,
             });
-            // One that fails is kept, so that it fails only if it is evaluated.
-            let fold = |part: &Expr| part.eval(&EvalCtx::new(env), &[]).ok().map(Expr::Const);
-            e.replace(&mut |part| part.is_constant().then(|| fold(part)).flatten());
+            e.replace(&mut |part| {
+                let may_fold = part.is_constant() && !matches!(part, Expr::Const(_));
+                (may_fold && !interrupt.is_raised())
+                    .then(|| folded(part, env, &mut bytes).map(Expr::Const))?
+            });
         });
     });
 }
