@@ -63,9 +63,29 @@ fn add_conjuncts(condition: Expr, out: &mut Vec<Expr>) {
             }
             e => out.push(Expr::Not(Box::new(e))),
         },
+        Expr::IsNull(e, negated) if matches!(&*e, Expr::Const(it) if !matches!(it, Datum::Record(_))) =>
+        {
+            let is_null = *e == Expr::Const(Datum::Null);
+            add_conjuncts(Expr::Const(Datum::Bool(is_null != negated)), out);
+        }
         Expr::Or(..) if !condition.is_volatile() => add_disjunction(&condition, out),
+        Expr::Compare(op, mut a, mut b) if [&a, &b].iter().any(|it| coalesced(it).is_some()) => {
+            for operand in [&mut a, &mut b] {
+                if let Some(value) = coalesced(operand) {
+                    **operand = value.clone();
+                }
+            }
+            add_conjuncts(Expr::Compare(op, a, b), out);
+        }
         other => out.push(on_dates(&other).unwrap_or(other)),
     });
+}
+
+/// Returns the constant that a COALESCE starts with, as in the optional filter
+/// `a = coalesce(5, a)`.
+fn coalesced(e: &Expr) -> Option<&Expr> {
+    let Expr::Coalesce(list) = e else { return None };
+    list.first().filter(|it| matches!(it, Expr::Const(value) if !value.is_null()))
 }
 
 /// Turns the comparison of a date with a constant timestamp into one of dates, which needs no cast
