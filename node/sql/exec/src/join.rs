@@ -7,13 +7,14 @@ use crdb_sql_expr::{EvalCtx, Expr, SlotRows, SlotValue, row_memory};
 use crdb_sql_plan::physical::{Join, JoinStrategy, KeyLookup, Plan, Scan, SetKind};
 use crdb_sql_runtime::context::KeyValues;
 use crdb_sql_runtime::memory::HeldBytes;
-use crdb_value::{Datum, Result, Row, RowMap};
+use crdb_value::{Datum, Result, Row, RowMap, SqlError};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::blocking::BlockingOp;
 use super::op::{BuildFn, NextBatch, Op, Operator};
 use super::probe::{pad_right, pass_limit_hint, probe};
+use super::query::is_data_error;
 use super::setop::set_operation;
 use super::spilled_join::{SpilledJoin, table_memory};
 
@@ -137,6 +138,20 @@ impl<'p> JoinOp<'p> {
         Ok(())
     }
 
+    /// Handles an error of the right side. A subquery raises its error only for an outer row.
+    async fn fail_unless_empty(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        error: SqlError,
+    ) -> Result<Option<Vec<Row>>> {
+        let is_subquery = self.join.kind.tests_existence() && !self.left_done;
+        if !is_subquery || !is_data_error(&error) || ctx.has_failed_write() {
+            return Err(error);
+        }
+        self.left_done = true;
+        if self.left.first_rows(ctx, 1).await?.is_empty() { Ok(None) } else { Err(error) }
+    }
+
     /// Starts the spilled join, with the right rows that were `read` and their reservation.
     async fn spill(
         &mut self,
@@ -147,6 +162,7 @@ impl<'p> JoinOp<'p> {
         let mut left = Op::new(BlockingOp::Rows(std::mem::take(&mut self.pending)));
         if self.lookup.is_none() {
             std::mem::swap(&mut left, &mut self.left);
+            self.left_done = true;
         }
         let (plan, right) = ((self.join, self.build), &mut self.right);
         let spilled = SpilledJoin::start(ctx, plan, left, (read, held), right).await?;
@@ -306,7 +322,9 @@ impl Operator for JoinOp<'_> {
                     self.look_up(ctx).await?;
                 } else if self.built.is_none() {
                     self.narrow_virtual_right(ctx).await?;
-                    self.read_right(ctx).await?;
+                    if let Err(error) = self.read_right(ctx).await {
+                        return Box::pin(self.fail_unless_empty(ctx, error)).await;
+                    }
                 }
             }
             if let Some(spilled) = &mut self.spilled {

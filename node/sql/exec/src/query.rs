@@ -40,7 +40,7 @@ impl ExecCtx<'_> {
         Ok(())
     }
 
-    fn has_failed_write(&self) -> bool {
+    pub(super) fn has_failed_write(&self) -> bool {
         self.nesting.as_ref().is_some_and(|it| it.has_failed)
     }
 
@@ -126,6 +126,6 @@ impl ExecCtx<'_> {
 
 /// Whether an error is caused by the data (SQLSTATE classes 21 and 22) rather than by the
 /// execution.
-fn is_data_error(error: &SqlError) -> bool {
+pub(super) fn is_data_error(error: &SqlError) -> bool {
     matches!(error.code.as_str().get(..2), Some("21" | "22"))
 }

@@ -16,7 +16,7 @@ use super::planned::{Goal, Planned};
 use crate::logical::scalar::{add_columns, columns_of, may_fail};
 use crate::logical::{ColumnId, ColumnSet, Join, Node, Op};
 use crate::physical::{JoinKind, Plan};
-use crate::rewrite::Pushdown;
+use crate::rewrite::{Pushdown, cannot_fail};
 
 /// The number of steps that one level of the search tries, at most.
 const STEPS_PER_LEVEL: usize = 1024;
@@ -169,7 +169,11 @@ impl Search<'_, '_, '_> {
             && !join.is_lateral
             && is_whole
             && self.optimizer.may_explore();
-        let Some(keys) = keys.filter(|it| is_semi && !it.is_empty()) else { return Ok(None) };
+        // A subquery that may fail must not run unless there is an outer row.
+        let is_safe = |keys: &[Expr]| cannot_fail(input.node) && !keys.iter().any(may_fail);
+        let Some(keys) = keys.filter(|it| is_semi && !it.is_empty() && is_safe(it)) else {
+            return Ok(None);
+        };
         let needed = columns_of(&keys);
         let mut planned = self
             .optimizer

@@ -129,8 +129,10 @@ impl<'a> Decorrelator<'a> {
     fn take_correlated(&self, conditions: &mut Vec<Expr>, pulled: &mut Vec<Expr>) {
         let mut guard: Option<Expr> = None;
         for condition in std::mem::take(conditions) {
+            let has_own_failure =
+                || condition.any(&mut |part| !self.reads_outer(part) && may_fail(part));
             match &guard {
-                _ if self.reads_outer(&condition) => {
+                _ if self.reads_outer(&condition) && (guard.is_none() || !has_own_failure()) => {
                     guard.get_or_insert_with(|| condition.clone());
                     pulled.push(condition);
                 }

@@ -2,7 +2,7 @@
 
 use crdb_sql::{Limits, Session};
 
-use crate::harness::{Cluster, block_on, row_texts, rows, run_params};
+use crate::harness::{Cluster, block_on, row_texts, rows, run, run_params};
 
 const SCHEMA: &str = "SET dialect = postgresql;
     CREATE TABLE customers (id int PRIMARY KEY, email text UNIQUE);
@@ -147,6 +147,8 @@ const QUERIES: &[(u64, &str)] = &[
           ON b.created BETWEEN a.created AND a.created + interval '2 hours' WHERE a.customer = 77",
     ),
     (10, "SELECT id, total FROM orders WHERE status = 'open'"),
+    (10, "SELECT * FROM orders WHERE 77 IS NULL OR customer = 77"),
+    (10, "SELECT * FROM orders WHERE customer = coalesce(77, customer)"),
     (2, "SELECT max(id), max(created) FROM orders"),
     (11, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1991 - interval '3 days'"),
     (
@@ -272,6 +274,30 @@ fn a_lookup_join_with_far_more_keys_than_estimated_becomes_a_hash_join() {
         assert!(plan.iter().any(|it| it.ends_with("switched to a hash join")), "{plan:#?}");
         assert!(total(&plan, "round trips") < 20, "{plan:#?}");
     }
+}
+
+#[test]
+fn a_subquery_that_has_become_a_join_fails_only_for_an_outer_row() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE u (id int PRIMARY KEY, a int, s text); CREATE TABLE t (id int PRIMARY KEY, a int);
+         INSERT INTO u VALUES (1, 0, '1'), (2, 2, 'x'); INSERT INTO t SELECT n, n FROM generate_series(1, 50) n;
+         ANALYZE",
+    ));
+    let mut ids = |condition: &str| {
+        let result = block_on(run(&mut session, &format!("SELECT id FROM t WHERE {condition}")));
+        result.map(|it| it.rows.len()).map_err(|error| error.code.0)
+    };
+    for test in ["a IN (SELECT s::int FROM u)", "EXISTS (SELECT FROM u WHERE s::int = t.a)"] {
+        for guard in ["false", "id = 100", "a + id < 0"] {
+            assert_eq!(ids(&format!("{guard} AND {test}")), Ok(0), "{guard} AND {test}");
+        }
+        assert_eq!(ids(test), Err("22P02"), "{test}");
+    }
+    let second_key = "EXISTS (SELECT FROM u WHERE u.a = t.a - 1 AND s::int = t.a)";
+    assert_eq!(ids(&format!("a < 2 AND {second_key}")), Ok(1));
 }
 
 #[test]
