@@ -287,9 +287,10 @@ impl<'p> ScanOp<'p> {
         }
         let limit = row_count(ctx, self.scan.limit.as_ref(), SqlState::INVALID_LIMIT, "LIMIT")?;
         spans.reverse();
-        // A scan that locks or counts its rows applies the filter, which may read the outer row.
+        // A scan that counts its rows or has a wait policy, also that of a later lock, applies the
+        // filter, which may read the outer row.
         let is_unfiltered =
-            self.scan.filter.is_none() || self.scan.lock.is_none() && limit.is_none();
+            self.scan.filter.is_none() || self.wait_policy.is_none() && limit.is_none();
         if self.scan.is_repeated && is_unfiltered && self.merged.is_none() {
             let key = (self.address(), spans.clone(), limit);
             if let Some(rows) = ctx.scans.get(&key) {

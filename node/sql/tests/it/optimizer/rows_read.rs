@@ -301,6 +301,24 @@ fn a_subquery_that_has_become_a_join_fails_only_for_an_outer_row() {
 }
 
 #[test]
+fn skip_locked_finds_the_rows_of_each_outer_row() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE t (id int PRIMARY KEY, a int, b int); CREATE INDEX by_b ON t (b);
+         INSERT INTO t VALUES (1, 1, 0), (2, 2, 0), (3, 3, 0)",
+    ));
+    // The spans are the same for each outer row, and only the filter reads it.
+    let query = "SELECT x.id FROM generate_series(1, 3) n, LATERAL (SELECT t.id FROM t u
+        LEFT JOIN t@by_b ON u.id = t.id WHERE t.b = 0 AND 6 / t.a = 6 / n) x ORDER BY 1 LIMIT 5";
+    for lock in ["", "FOR SHARE", "FOR SHARE NOWAIT", "FOR UPDATE SKIP LOCKED"] {
+        let found = block_on(rows(&mut session, &format!("{query} {lock}")));
+        assert_eq!(found, ["1", "2", "3"], "{lock}");
+    }
+}
+
+#[test]
 fn the_keys_of_a_join_share_their_round_trips() {
     let cluster = Cluster::new(1).upgraded();
     let mut session = cluster.session(0);
