@@ -1,5 +1,7 @@
 //! The construction of scan programs on the gateway.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 use crdb_keys::layout;
 use crdb_sql_catalog::{IndexLayout, KeyColumn, TableDesc};
@@ -78,7 +80,8 @@ impl ProgramSpec<'_> {
     /// computed or sent, see `ProgramExpr::bind`.
     pub fn encode(&self, eval: &EvalCtx<'_>) -> Option<Bytes> {
         let (table, columns) = (self.source.table, self.read_columns());
-        let bind = |expr: &Expr| ProgramExpr::bind(expr, eval, &columns);
+        let room = Cell::new(eval.env.node.limits.pushdown_bytes);
+        let bind = |expr: &Expr| ProgramExpr::bind(expr, eval, &columns, &room);
         let conditions: Option<Vec<_>> = self.conditions.iter().copied().map(bind).collect();
         let describe = |at: &usize| {
             let column = table.columns.get(*at)?;

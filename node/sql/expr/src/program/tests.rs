@@ -1,5 +1,7 @@
 //! Tests of the operations that programs may contain, and of programs that no gateway sends.
 
+use std::cell::Cell;
+
 use crdb_storage::evaluate::ScanInterpreter as _;
 use crdb_value::{Datum, Decimal, Interval, SqlType, TypeSpec, json};
 use prost::Message as _;
@@ -133,4 +135,17 @@ fn partial_states_survive_their_encoding() {
         assert_eq!(take_partial(&mut bytes.as_slice()), Ok(state));
         assert!(take_partial(&mut bytes.split_last().unwrap().1).is_err());
     }
+}
+
+#[test]
+fn binding_ends_at_the_first_constant_that_does_not_fit() {
+    let env = env();
+    let list = [600, 600, 1].map(|bytes| Expr::Const(Datum::text("x".repeat(bytes)))).into();
+    let filter = Expr::InList { expr: Box::new(Expr::Column(0)), list, negated: false };
+    let bind = |room| ProgramExpr::bind(&filter, &EvalCtx::new(&env), &[0], room);
+    let (ample, short) = (Cell::new(2000), Cell::new(1000));
+    assert!(bind(&ample).is_some());
+    assert!(bind(&short).is_none());
+    let first = crdb_sql_catalog::encoding::encode_datum(&Datum::text("x".repeat(600))).len();
+    assert_eq!(short.get(), 1000 - first, "a later constant was computed");
 }

@@ -1,5 +1,7 @@
 //! The wire format of the expressions in scan programs.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 use crdb_sql_catalog::encoding::{encode_datum, take_datum};
 use crdb_value::{Datum, SqlType, TypeSpec};
@@ -57,17 +59,24 @@ pub(super) enum ProgramExprKind {
 impl ProgramExpr {
     /// Encodes a pushable expression over the table's `columns`, which must ascend. The parts that
     /// read no column become constants. Returns `None` if one of them fails, because its error may
-    /// be raised only once a row needs it, or if its value has no encoding.
-    pub(super) fn bind(expr: &Expr, eval: &EvalCtx<'_>, columns: &[usize]) -> Option<Self> {
+    /// be raised only once a row needs it, if its value has no encoding, or as soon as they
+    /// exceed the bytes in `room`.
+    pub(super) fn bind(
+        expr: &Expr,
+        eval: &EvalCtx<'_>,
+        columns: &[usize],
+        room: &Cell<usize>,
+    ) -> Option<Self> {
         use ProgramExprKind as Kind;
         let of = |kind: Kind, flag: bool| Self { kind: kind.into(), flag, ..Self::default() };
         let named = |kind, name: &str, flag| Self { name: name.to_owned(), ..of(kind, flag) };
         if let Some(operator) = like_as_operator(expr) {
-            return Self::bind(&operator, eval, columns);
+            return Self::bind(&operator, eval, columns, room);
         }
         let mut wire = match expr {
             _ if expr.is_row_independent() => {
                 let value = encode_datum(&*expr.eval_ref(eval, &[]).ok()?);
+                room.set(room.get().checked_sub(value.len())?);
                 return decode_value(&value).map(|_| Self { value, ..of(Kind::Constant, false) });
             }
             Expr::Column(column) => {
@@ -97,9 +106,14 @@ impl ProgramExpr {
             }
             _ => return None,
         };
-        let mut operands = Vec::new();
-        expr.each_child(&mut |operand| operands.push(Self::bind(operand, eval, columns)));
-        wire.operands = operands.into_iter().collect::<Option<_>>()?;
+        let mut operands = Some(Vec::new());
+        expr.each_child(&mut |operand| {
+            operands = operands.take().and_then(|mut bound| {
+                bound.push(Self::bind(operand, eval, columns, room)?);
+                Some(bound)
+            });
+        });
+        wire.operands = operands?;
         Some(wire)
     }
 
