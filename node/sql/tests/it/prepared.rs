@@ -162,6 +162,19 @@ fn cached_plans_are_reused_while_they_are_valid() {
 }
 
 #[test]
+fn a_plan_with_a_large_constant_is_not_cached() {
+    let cluster = Cluster::new(1);
+    let mut session = cluster.session(0);
+    for (sql, is_cached) in
+        [("SELECT repeat('x', 1000)", true), ("SELECT repeat('x', 100000)", false)]
+    {
+        let prepared = Arc::new(block_on(session.prepare(&parsed(sql), &[])).unwrap());
+        session.cache(sql, &[], &prepared);
+        assert_eq!(session.cached(sql, &[]).is_some(), is_cached, "{sql}");
+    }
+}
+
+#[test]
 fn time_dependent_constants_are_evaluated_on_each_execution() {
     let cluster = Cluster::new(1);
     block_on(async {
