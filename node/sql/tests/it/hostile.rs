@@ -170,6 +170,16 @@ fn short_statements_do_not_expand_without_bound() {
 }
 
 #[test]
+fn a_list_of_large_keys_is_refused() {
+    let (_cluster, mut root) = cluster();
+    must(&mut root, "CREATE TABLE named (s TEXT PRIMARY KEY)");
+    let list = Vec::from_iter((0..20).map(|n| format!("repeat('x', 15000000 + {n})"))).join(", ");
+    let query = format!("SELECT 1 FROM named WHERE s IN ({list})");
+    let error = block_on(run(&mut root, &query)).unwrap_err();
+    assert!(error.message.ends_with("bytes of keys"), "{error:?}");
+}
+
+#[test]
 fn depth_is_refused() {
     for (open, inner, close) in [
         ("(", "1", ")"),
