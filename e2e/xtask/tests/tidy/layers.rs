@@ -10,8 +10,14 @@ type Layers = &'static [&'static [&'static str]];
 
 const SQL: Layers = &[&["node"], &["tables"], &["session"]];
 
-const SQL_PLAN: Layers =
-    &[&["physical"], &["logical"], &["rewrite"], &["optimize"], &["named"], &["analyze"]];
+const SQL_PLAN: Layers = &[
+    &["interrupt", "physical"],
+    &["logical"],
+    &["rewrite"],
+    &["optimize"],
+    &["named"],
+    &["analyze"],
+];
 
 const SQL_RUNTIME: Layers = &[
     &["planted", "timer"],
