@@ -15,7 +15,7 @@ use crdb_sql_runtime::context::SessionInfo;
 use crdb_sql_runtime::memory::{Account, HeldBytes, HeldMemory, HeldTotal, spill_allowance};
 use crdb_sql_runtime::temp::{Entry, Run, RunReader, RunWriter, StoredRows};
 use crdb_sql_runtime::yield_budget::YieldBudget;
-use crdb_value::{Datum, Result, Row};
+use crdb_value::{Datum, Result, Row, SqlError};
 
 use super::pending_keys::{DeferredChecks, PendingKeys};
 use super::staged_writes::{StagedChange, StagedWrites};
@@ -211,6 +211,13 @@ impl<'a> ExecCtx<'a> {
     /// Releases memory that was reserved with [`Self::reserve_memory`].
     pub(super) fn release(&mut self, bytes: usize) {
         self.memory = self.memory.saturating_sub(bytes);
+    }
+
+    /// Whether a subquery's error may wait until its value is needed: it is caused by the data
+    /// (SQLSTATE classes 21 and 22), and no nested write has failed.
+    pub(super) fn may_defer(&self, error: &SqlError) -> bool {
+        matches!(error.code.as_str().get(..2), Some("21" | "22"))
+            && !self.nesting.as_ref().is_some_and(|it| it.has_failed)
     }
 
     /// Returns the number of keys for the next lookup in the table that the statement writes.

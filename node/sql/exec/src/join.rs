@@ -14,7 +14,6 @@ use super::batch::OutputBatch;
 use super::blocking::BlockingOp;
 use super::op::{BuildFn, NextBatch, Op, Operator};
 use super::probe::{pad_right, pass_limit_hint, probe};
-use super::query::is_data_error;
 use super::setop::set_operation;
 use super::spilled_join::{SpilledJoin, table_memory};
 
@@ -145,7 +144,7 @@ impl<'p> JoinOp<'p> {
         error: SqlError,
     ) -> Result<Option<Vec<Row>>> {
         let is_subquery = self.join.kind.tests_existence() && !self.left_done;
-        if !is_subquery || !is_data_error(&error) || ctx.has_failed_write() {
+        if !is_subquery || !ctx.may_defer(&error) {
             return Err(error);
         }
         self.left_done = true;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crdb_sql_expr::{SlotValue, eval_all};
 use crdb_sql_plan::physical::{Plan, QueryPlan, SlotKind, SlotPlan, SubqueryKind};
-use crdb_value::{Datum, Result, Row, SqlError};
+use crdb_value::{Datum, Result, Row};
 
 use super::ExecCtx;
 use super::apply::subquery;
@@ -30,18 +30,12 @@ impl ExecCtx<'_> {
             let value = match self.slot_value(slot).await {
                 // Defer the error: the value may never be used, as in a CASE branch that is not
                 // taken.
-                Err(error) if is_data_error(&error) && !self.has_failed_write() => {
-                    SlotValue::Failed(error)
-                }
+                Err(error) if self.may_defer(&error) => SlotValue::Failed(error),
                 value => value?,
             };
             self.slots.push(value);
         }
         Ok(())
-    }
-
-    pub(super) fn has_failed_write(&self) -> bool {
-        self.nesting.as_ref().is_some_and(|it| it.has_failed)
     }
 
     async fn slot_value(&mut self, slot: &SlotPlan) -> Result<SlotValue> {
@@ -122,10 +116,4 @@ impl ExecCtx<'_> {
         }
         Ok(Some(rows))
     }
-}
-
-/// Whether an error is caused by the data (SQLSTATE classes 21 and 22) rather than by the
-/// execution.
-pub(super) fn is_data_error(error: &SqlError) -> bool {
-    matches!(error.code.as_str().get(..2), Some("21" | "22"))
 }
