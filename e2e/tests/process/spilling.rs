@@ -59,3 +59,16 @@ async fn the_flag_limits_spilling_or_turns_it_off() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn planning_counts_towards_the_sql_memory() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut node = Node::new(dir.path(), "store", "start-single-node", &["--max-sql-memory=8MiB"])?;
+    node.start()?;
+    let client = node.connect().await?;
+    let constants = (0..5).map(|n| format!("repeat('x', {})", 10_000_000 + n));
+    let sql = format!("SELECT {} LIMIT 0", constants.collect::<Vec<_>>().join(", "));
+    let error = client.prepare(&sql).await.err().context("no error")?;
+    ensure!(error.code() == Some(&SqlState::OUT_OF_MEMORY), "{error:?}");
+    Ok(client.batch_execute("SELECT 1").await?)
+}

@@ -20,6 +20,7 @@ mod damage;
 mod database;
 mod engine;
 mod files;
+mod heap;
 mod open_check;
 mod options;
 mod read;
@@ -27,5 +28,6 @@ mod snapshot;
 
 pub use engine::{RocksEngine, RocksMemory};
 pub use files::RocksFiles;
+pub use heap::thread_heap_bytes;
 pub use options::RocksOptions;
 pub use snapshot::RocksSnapshot;

@@ -175,6 +175,7 @@ pub(crate) async fn node_with(config: Config, limits: Limits) -> Node {
         secret_seed: [0; 32],
         build_tag: "v0.1.0".to_owned(),
         memory_bytes: 256 << 20,
+        thread_heap_bytes: || 0,
         temp_storage: Arc::new(crdb_sql::MemoryTempStorage),
         temp_bytes: 256 << 20,
         limits,

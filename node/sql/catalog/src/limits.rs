@@ -15,6 +15,11 @@ crdb_settings::limits! {
         pub memory_bytes: usize = 64 << 20, min 1 << 20;
         /// One statement may hold the node's SQL memory divided by this number.
         pub memory_divisor: usize = 4, min 1;
+        /// The bytes that planning one statement may take, if its memory limit is lower.
+        pub planning_bytes: usize = 512 << 20, min 512 << 20;
+        /// The bytes of a plan, and of the prepared statements of a session, that do not count
+        /// towards the node's SQL memory.
+        pub uncounted_plan_bytes: usize = 32 << 20, min 4 << 20;
         /// The granularity in bytes in which a statement reserves memory from its node.
         pub memory_step: usize = 64 << 10, min 1;
         /// The bytes of rows beyond which an operator spills even if its statement has room.
@@ -407,7 +412,7 @@ crdb_settings::limits! {
         /// and their trees are large.
         pub plan_text_bytes: usize = 4 << 10, min 0;
         /// The total length of the statement texts in each of the plan cache's two generations.
-        /// Their trees and plans take up to a few hundred times as much memory.
+        /// A plan counts as a text of at least a 256th of its size.
         pub plan_cache_bytes: usize = 256 << 10, min 0;
     }
 }

@@ -100,6 +100,13 @@ impl Account {
         Self { session: Arc::clone(session), taken: 0, step, share }
     }
 
+    /// Sets the account's limit, which is otherwise that of one statement.
+    #[must_use]
+    pub fn with_limit(mut self, bytes: usize) -> Self {
+        self.share = bytes;
+        self
+    }
+
     /// Whether nothing is reserved.
     pub fn is_empty(&self) -> bool {
         self.taken == 0

@@ -47,6 +47,8 @@ pub struct SqlNodeConfig {
     pub build_tag: String,
     /// The bytes of memory that all sessions may use together.
     pub memory_bytes: usize,
+    /// Returns the bytes that the calling thread has allocated, less those that it has freed.
+    pub thread_heap_bytes: fn() -> i64,
     /// The storage to which statements spill.
     pub temp_storage: Arc<dyn TempStorage>,
     /// The bytes of temporary storage that all sessions may use together. Zero turns spilling off.
@@ -67,6 +69,8 @@ pub struct NodeRuntime {
     pub timer: Arc<dyn Timer>,
     pub limits: Limits,
     memory: Arc<NodeMemory>,
+    /// See [`SqlNodeConfig::thread_heap_bytes`].
+    pub thread_heap_bytes: fn() -> i64,
     pub temp: Arc<TempSpace>,
     pub settings: Arc<Settings>,
     pub audit_log: AuditLog,
@@ -144,6 +148,7 @@ impl NodeRuntime {
             plans: PlanCache::new(&config.limits),
             activity: Registry::new(config.node_id, config.limits.statement_text_bytes, &memory),
             memory,
+            thread_heap_bytes: config.thread_heap_bytes,
             peers: Arc::clone(&peers),
             stores: Box::new(move || peers.get().map(|it| it.stores()).unwrap_or_default()),
         })

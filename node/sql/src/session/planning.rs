@@ -2,16 +2,36 @@
 //!
 //! The planner cannot yield. So a long statement, or one that it does not finish within
 //! `planning_slice`, is planned on a thread whose other tasks have moved elsewhere.
+//!
+//! Nor does the planner count its memory. It stays on one thread, so the allocator's counters for
+//! that thread measure all of it, whatever the shape of the statement.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_sql_plan::analyze::{AnalysisContext, Analyzed, analyze};
 use crdb_sql_plan::interrupt::Interrupt;
+use crdb_sql_plan::physical::PlanMemory;
 use crdb_sql_runtime::catalog_cache::Snapshot;
+use crdb_sql_runtime::memory::Account;
 use crdb_sqlfront::Parsed;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
+use parking_lot::Mutex;
 
 use super::Session;
+
+/// The growth of the calling thread's heap since planning began.
+#[derive(Clone, Copy)]
+struct HeapGrowth {
+    read: fn() -> i64,
+    before: i64,
+}
+
+impl HeapGrowth {
+    fn bytes(self) -> usize {
+        usize::try_from((self.read)().wrapping_sub(self.before)).unwrap_or(0)
+    }
+}
 
 impl Session {
     /// Analyzes and plans a statement. See [`analyze`] for `given` and `values`.
@@ -21,8 +41,23 @@ impl Session {
         parsed: &Parsed,
         given: &[Option<SqlType>],
         values: Option<&[Datum]>,
-    ) -> Result<Analyzed> {
+    ) -> Result<(Analyzed, PlanMemory)> {
         let node = &self.info.node;
+        let heap = HeapGrowth { read: node.thread_heap_bytes, before: (node.thread_heap_bytes)() };
+        let uncounted = node.limits.uncounted_plan_bytes;
+        let new_account = || {
+            let limit = node.limits.memory_bytes.max(node.limits.planning_bytes);
+            Account::new(&self.info.memory, &node.limits).with_limit(limit)
+        };
+        let with_memory = |analyzed: Analyzed| {
+            let mut memory = PlanMemory { bytes: heap.bytes(), reservation: None };
+            if memory.bytes > uncounted {
+                let mut account = new_account();
+                account.resize_to(memory.bytes - uncounted)?;
+                memory.reservation = Some(Arc::new(account));
+            }
+            Ok((analyzed, memory))
+        };
         let plan = |interrupt: &Interrupt| {
             let info = AnalysisContext { interrupt, ..self.info.analysis() };
             analyze(info, snapshot, &parsed.statement, parsed.placeholders.into(), given, values)
@@ -40,16 +75,21 @@ impl Session {
                 Interrupt::new(deadline((node.limits.planning_slice, "the slice has ended")));
             let planned = plan(&slice);
             if !slice.was_raised() {
-                return planned;
+                return planned.and_then(with_memory);
             }
         }
         let (cancel, timeout) = (self.cancel_flag(), self.time_limit().map(deadline));
+        let account = Arc::new(Mutex::new(new_account()));
+        let growing = Arc::clone(&account);
         let interrupt = Interrupt::new(move || {
             cancel.check()?;
+            growing.lock().resize_to(heap.bytes().saturating_sub(uncounted))?;
             timeout.as_ref().map_or(Ok(()), |check| check())
         });
         let mut planned = None;
         node.timer.run_blocking(&mut || planned = Some(plan(&interrupt)));
-        planned.unwrap_or_else(|| Err(SqlError::internal("the planner has not run")))
+        // A plan may keep a copy of the interrupt.
+        account.lock().resize_to(0)?;
+        with_memory(planned.ok_or_else(|| SqlError::internal("the planner has not run"))??)
     }
 }

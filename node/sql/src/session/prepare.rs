@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use crdb_sql_plan::analyze::Analyzed;
 use crdb_sql_plan::physical::{
-    CachedPlan, Column, ParameterUse, PlanTables, Prepared, StatementPlan,
+    CachedPlan, Column, ParameterUse, PlanMemory, PlanTables, Prepared, StatementPlan,
 };
 use crdb_sql_runtime::activity::StatementText;
 use crdb_sql_runtime::catalog_cache::{PRIVATE_VERSION, Snapshot};
@@ -24,9 +24,6 @@ use crate::tables::show::show_columns;
 
 /// The version of a plan that does not depend on the catalog.
 const ANY_VERSION: u64 = 0;
-/// The most bytes of constants that a cached plan has for each byte of its text. The cache counts
-/// only the texts.
-const CONSTANT_BYTES_PER_TEXT_BYTE: usize = 256;
 /// The routine name by which drivers recognize that they have to prepare a statement again.
 const REVALIDATE: &str = "RevalidateCachedQuery";
 
@@ -113,6 +110,7 @@ impl Session {
                 statement: StatementPlan::Utility,
                 tables: PlanTables::default(),
                 parameters: ParameterUse::Negligible,
+                memory: PlanMemory::default(),
             };
             return Ok(Prepared {
                 parsed: Arc::clone(parsed),
@@ -164,7 +162,7 @@ impl Session {
         parsed: &Arc<Parsed>,
         given: &[Option<SqlType>],
     ) -> Result<Prepared> {
-        let Analyzed { plan, columns, params, tables, parameters } =
+        let (Analyzed { plan, columns, params, tables, parameters }, memory) =
             self.plan_statement(snapshot, parsed, given, None)?;
         let columns = match (&parsed.statement, columns) {
             (Statement::Show(show), _) => Some(show_columns(show)?),
@@ -184,6 +182,7 @@ impl Session {
             statement: plan,
             tables,
             parameters,
+            memory,
         };
         Ok(Prepared {
             parsed: Arc::clone(parsed),
@@ -217,9 +216,10 @@ impl Session {
         }
         prepared.custom_plans.fetch_add(1, Ordering::Relaxed);
         let given: Vec<_> = prepared.param_types.iter().copied().map(Some).collect();
-        let analyzed = self.plan_statement(snapshot, &prepared.parsed, &given, Some(values))?;
+        let (analyzed, memory) =
+            self.plan_statement(snapshot, &prepared.parsed, &given, Some(values))?;
         // The privileges and locks remain those of the generic plan, which cover every value.
-        let CachedPlan { version, settings, tables, parameters, statement: _ } = generic;
+        let CachedPlan { version, settings, tables, parameters, statement: _, memory: _ } = generic;
         let (settings, tables) = (Arc::clone(settings), tables.clone());
         Ok(Some(CachedPlan {
             version: *version,
@@ -227,6 +227,7 @@ impl Session {
             statement: analyzed.plan,
             tables,
             parameters: *parameters,
+            memory,
         }))
     }
 
@@ -357,9 +358,6 @@ impl Session {
         if plan.version & PRIVATE_VERSION != 0 {
             return;
         }
-        if plan.tables.folded_bytes > text.len() * CONSTANT_BYTES_PER_TEXT_BYTE {
-            return;
-        }
         // A cache hit would skip the wait of `prepare_described`.
         let mut locks = self.info.env.catalog.iter().flat_map(|it| it.locks());
         if !plan.tables.paused.is_empty()
@@ -369,7 +367,12 @@ impl Session {
         }
         // Utility statements other than transaction control are rare or quick to parse.
         if !matches!(plan.statement, StatementPlan::Utility) || plan.version == ANY_VERSION {
-            self.info.node.plans.insert(text, param_oids, &plan.settings, prepared);
+            self.info.node.plans.insert(
+                text,
+                param_oids,
+                &plan.settings,
+                (prepared, plan.memory.bytes),
+            );
         }
     }
 }

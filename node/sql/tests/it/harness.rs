@@ -389,6 +389,7 @@ impl Cluster {
                     secret_seed: [0; 32],
                     build_tag: "v0.1.0".to_owned(),
                     memory_bytes: NODE_MEMORY_BYTES,
+                    thread_heap_bytes: crate::heap::thread_heap_bytes,
                     temp_storage: Arc::clone(&temp),
                     temp_bytes,
                     limits,

@@ -339,6 +339,7 @@ fn sql_layer(
         secret_seed: rand::random(),
         build_tag: process.config.build_tag.clone(),
         memory_bytes: usize::try_from(process.config.sql_memory_bytes).unwrap_or(usize::MAX),
+        thread_heap_bytes: crdb_rocks::thread_heap_bytes,
         temp_storage: Arc::new(FileTempStorage::new(
             Arc::clone(&process.dir),
             process.tasks.tracker.clone(),

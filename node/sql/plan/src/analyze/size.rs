@@ -1,5 +1,5 @@
-//! The limits on the size of an analyzed statement. A short text can expand into a huge tree, whose
-//! memory no account covers.
+//! The limits on the size of an analyzed statement. A short text can expand into a huge tree.
+//! These limits name the cause, and do not depend on the node's memory.
 
 use crdb_value::{Result, SqlError, SqlState};
 

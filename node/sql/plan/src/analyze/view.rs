@@ -127,6 +127,7 @@ impl Analyzer<'_> {
         swap(&mut self.records, &mut other.records);
         swap(&mut self.needs, &mut other.needs);
         swap(&mut self.uses, &mut other.uses);
+        swap(&mut self.folded_bytes, &mut other.folded_bytes);
         swap(&mut self.terms, &mut other.terms);
         swap(&mut self.window_terms, &mut other.window_terms);
     }

@@ -24,12 +24,18 @@ use crate::physical::PlanSettings;
 
 /// The bytes that an entry is charged in addition to its text.
 const ENTRY_BYTES: usize = 128;
+/// The bytes of a plan for which an entry is charged as for one byte of text.
+const PLAN_BYTES_PER_TEXT_BYTE: usize = 256;
+/// The most that an entry may be charged, as a multiple of the longest text.
+const LARGEST_ENTRY: usize = 8;
 
 struct Entry<T> {
     text: Box<str>,
     param_oids: Box<[u32]>,
     settings: Arc<PlanSettings>,
     prepared: Arc<T>,
+    /// The bytes that the entry is charged.
+    bytes: usize,
 }
 
 type Generation<T> = HashMap<u64, Entry<T>>;
@@ -67,7 +73,7 @@ impl<T> Generations<T> {
             evicted = std::mem::replace(&mut self.old, std::mem::take(&mut self.young));
             self.bytes = 0;
         }
-        self.bytes += entry.text.len() + ENTRY_BYTES;
+        self.bytes += entry.bytes;
         (self.young.insert(hash, entry), evicted)
     }
 }
@@ -115,15 +121,16 @@ impl<T> PlanCache<T> {
         Some(prepared)
     }
 
-    /// Caches a statement, unless its text is too long.
+    /// Caches a statement, unless its text or its plan is too large.
     pub fn insert(
         &self,
         text: &str,
         param_oids: &[u32],
         settings: &Arc<PlanSettings>,
-        prepared: &Arc<T>,
+        (prepared, plan_bytes): (&Arc<T>, usize),
     ) {
-        if text.len() > self.text_bytes {
+        let bytes = text.len().max(plan_bytes / PLAN_BYTES_PER_TEXT_BYTE);
+        if text.len() > self.text_bytes || bytes > LARGEST_ENTRY * self.text_bytes {
             return;
         }
         let entry = Entry {
@@ -131,6 +138,7 @@ impl<T> PlanCache<T> {
             param_oids: param_oids.into(),
             settings: Arc::clone(settings),
             prepared: Arc::clone(prepared),
+            bytes: bytes + ENTRY_BYTES,
         };
         let hash = self.hash(text, param_oids, settings);
         let mut generations = self.generations.lock();
@@ -156,27 +164,27 @@ mod tests {
     #[test]
     fn a_hit_needs_the_same_text_types_and_settings() {
         let cache = PlanCache::new(&Limits::default());
-        cache.insert("SELECT $1", &[20], &settings("a"), &Arc::new(1));
-        cache.insert("SELECT $1", &[25], &settings("a"), &Arc::new(2));
-        cache.insert("SELECT $1", &[20], &settings("b"), &Arc::new(3));
+        cache.insert("SELECT $1", &[20], &settings("a"), (&Arc::new(1), 0));
+        cache.insert("SELECT $1", &[25], &settings("a"), (&Arc::new(2), 0));
+        cache.insert("SELECT $1", &[20], &settings("b"), (&Arc::new(3), 0));
         assert_eq!(get(&cache, "SELECT $1", &[20], "a"), Some(1));
         assert_eq!(get(&cache, "SELECT $1", &[25], "a"), Some(2));
         assert_eq!(get(&cache, "SELECT $1", &[20], "b"), Some(3));
         assert_eq!(get(&cache, "SELECT $1", &[], "a"), None);
         assert_eq!(get(&cache, "SELECT $1 ", &[20], "a"), None);
         assert_eq!(get(&cache, "SELECT $1", &[20], "c"), None);
-        cache.insert("SELECT $1", &[20], &settings("a"), &Arc::new(4));
+        cache.insert("SELECT $1", &[20], &settings("a"), (&Arc::new(4), 0));
         assert_eq!(get(&cache, "SELECT $1", &[20], "a"), Some(4));
     }
 
     #[test]
     fn hot_entries_stay_and_the_size_is_bounded() {
         let cache = PlanCache::new(&Limits::default());
-        cache.insert("used", &[], &settings("a"), &Arc::new(0));
+        cache.insert("used", &[], &settings("a"), (&Arc::new(0), 0));
         let limits = Limits::default();
         let capacity = 2 * (limits.plan_cache_bytes / ENTRY_BYTES + 2);
         for i in 0..50_000u32 {
-            cache.insert(&format!("SELECT {i}"), &[], &settings("a"), &Arc::new(i));
+            cache.insert(&format!("SELECT {i}"), &[], &settings("a"), (&Arc::new(i), 0));
             if i % 100 == 0 {
                 assert_eq!(get(&cache, "used", &[], "a"), Some(0), "after {i}");
             }
@@ -186,7 +194,17 @@ mod tests {
         assert_eq!(get(&cache, "SELECT 0", &[], "a"), None);
         assert_eq!(get(&cache, "SELECT 49999", &[], "a"), Some(49_999));
         let long = "x".repeat(limits.plan_text_bytes + 1);
-        cache.insert(&long, &[], &settings("a"), &Arc::new(1));
+        cache.insert(&long, &[], &settings("a"), (&Arc::new(1), 0));
         assert_eq!(get(&cache, &long, &[], "a"), None);
+    }
+
+    #[test]
+    fn a_short_text_is_charged_for_its_plan() {
+        let cache = PlanCache::new(&Limits::default());
+        for i in 0..1000u32 {
+            cache.insert(&format!("SELECT {i}"), &[], &settings("a"), (&Arc::new(i), 4 << 20));
+        }
+        let kept = (0..1000).filter(|i| get(&cache, &format!("SELECT {i}"), &[], "a").is_some());
+        assert!((1..=34).contains(&kept.count()));
     }
 }

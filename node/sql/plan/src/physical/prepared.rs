@@ -1,5 +1,6 @@
 //! Prepared statements, and the description of their result columns.
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -60,6 +61,16 @@ pub struct CachedPlan {
     pub statement: StatementPlan,
     pub tables: PlanTables,
     pub parameters: ParameterUse,
+    pub memory: PlanMemory,
+}
+
+/// The memory of a plan.
+#[derive(Clone, Debug, Default)]
+pub struct PlanMemory {
+    /// The bytes that planning has left allocated.
+    pub bytes: usize,
+    /// The reservation of a large plan's bytes, which ends when it is dropped.
+    pub reservation: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 /// The influence of the parameters' values on the best plan of a statement.
@@ -93,8 +104,6 @@ pub struct PlanTables {
     pub has_nested: bool,
     /// Whether it has NOWAIT or SKIP LOCKED.
     pub has_lock_policy: bool,
-    /// The bytes of the large constants that planning has computed.
-    pub folded_bytes: usize,
 }
 
 impl PlanTables {
@@ -119,7 +128,6 @@ impl PlanTables {
             creating: target.map(|table| table.id),
             has_nested: false,
             has_lock_policy: false,
-            folded_bytes: 0,
             needs,
             uses: uses.into_iter().collect(),
         }
