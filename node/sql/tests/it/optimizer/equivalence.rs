@@ -54,17 +54,29 @@ impl Drop for Postgres {
     }
 }
 
-fn postgres_results(server: &Postgres, schema: &[String], queries: &[(String, bool)]) -> Vec<Rows> {
+/// Returns `None` if PostgreSQL's planner fails on one of the queries, which is a fault of its own.
+fn postgres_results(
+    server: &Postgres,
+    schema: &[String],
+    queries: &[(String, bool)],
+) -> Option<Vec<Rows>> {
     let mut psql = Command::new("psql");
     psql.arg(&server.login);
     psql.args(["-XAtq", "-F ", "-Pnull=NULL", "-vON_ERROR_STOP=1", "-cBEGIN", "-cSET jit = off"]);
     psql.args(schema.iter().map(|it| format!("-c{it}")));
     psql.args(queries.iter().flat_map(|(it, _)| [format!("-c{it}"), format!("-c\\echo {END}")]));
-    let output = psql.stderr(Stdio::inherit()).output().expect("psql");
-    assert!(output.status.success());
+    let output = psql.output().expect("psql");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    if errors.contains("ERROR:  failed to build any") {
+        println!("not compared with PostgreSQL: {errors}");
+        return None;
+    }
+    assert!(output.status.success(), "{errors}");
     let text = String::from_utf8(output.stdout).unwrap();
     let results = text.split(END).map(|rows| rows.trim().lines().map(str::to_owned).collect());
-    results.zip(queries).map(|(rows, (_, is_ordered))| normalized(rows, *is_ordered)).collect()
+    Some(
+        results.zip(queries).map(|(rows, (_, is_ordered))| normalized(rows, *is_ordered)).collect(),
+    )
 }
 
 fn check(seed: u64, postgres: Option<&Postgres>) {
@@ -83,7 +95,8 @@ fn check(seed: u64, postgres: Option<&Postgres>) {
     }
     block_on(rows(&mut off, &format!("{settings}; SET enable_optimizer = off")));
     let queries: Vec<_> = (0..QUERIES_PER_SCHEMA).map(|_| generator.query()).collect();
-    let mut postgres = postgres.map(|it| postgres_results(it, &common, &queries).into_iter());
+    let mut postgres =
+        postgres.and_then(|it| postgres_results(it, &common, &queries)).map(Vec::into_iter);
     let lock = generator.pick(&["FOR UPDATE", "FOR SHARE NOWAIT", "FOR SHARE SKIP LOCKED"]);
     for query in &queries {
         let (optimized, as_written) = (result(&mut on, query), result(&mut off, query));
