@@ -146,6 +146,9 @@ const QUERIES: &[(u64, &str)] = &[
         "SELECT * FROM orders a JOIN orders b
           ON b.created BETWEEN a.created AND a.created + interval '2 hours' WHERE a.customer = 77",
     ),
+    (46, "SELECT DISTINCT ON (customer) id FROM orders ORDER BY customer, created LIMIT 10"),
+    (51, "SELECT DISTINCT ON (customer) id FROM orders ORDER BY customer, created DESC LIMIT 10"),
+    (46, "SELECT DISTINCT customer FROM orders ORDER BY customer LIMIT 10"),
     (10, "SELECT id, total FROM orders WHERE status = 'open'"),
     (10, "SELECT * FROM orders WHERE 77 IS NULL OR customer = 77"),
     (10, "SELECT * FROM orders WHERE customer = coalesce(77, customer)"),
