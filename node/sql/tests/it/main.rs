@@ -64,6 +64,7 @@ mod stored_names;
 mod temporary_tables;
 mod transactions;
 mod variable_scope;
+mod version_gate;
 mod views_and_enums;
 mod yielding;
 mod zones;

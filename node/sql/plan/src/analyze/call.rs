@@ -83,6 +83,7 @@ impl Analyzer<'_> {
 
     /// Resolves a call of a scalar function.
     pub(super) fn call_function(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+        self.gate_call(name, &args)?;
         match name {
             "coalesce" | "ifnull" => return self.coalesce(name, args),
             "nullif" => return self.nullif(args),
@@ -142,7 +143,8 @@ impl Analyzer<'_> {
         }
         let resolved = match resolve(name, &types) {
             Err(error) if error.code == SqlState::UNDEFINED_FUNCTION => {
-                return self.cast_by_name(name, args).ok_or(error)?;
+                let cast = self.cast_by_name(name, args).ok_or(error)??;
+                return self.gate("the name of a type as a function").map(|()| cast);
             }
             resolved => resolved?,
         };

@@ -224,6 +224,7 @@ fn check_default(
     column: &ColumnDesc,
 ) -> Result<Vec<u64>> {
     let mut analyzer = Analyzer::new(info, snapshot, Vec::new());
+    analyzer.is_new_definition = true;
     let typed = analyzer
         .expr(&mut Scope::default(), e, Clause::Plain("DEFAULT expressions"))
         .map_err(|error| match error.code {

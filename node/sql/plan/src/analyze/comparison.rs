@@ -92,6 +92,7 @@ impl Analyzer<'_> {
                 (self.exprs(scope, left, clause)?, self.exprs(scope, right, clause)?)
             }
             (Row(left, _), Subquery(query, _)) if has_columns(query) => {
+                self.gate("a comparison of a row with a subquery")?;
                 let left = self.exprs(scope, left, clause)?;
                 let row = self.row_subquery(scope, query, clause)?;
                 (left, self.fields(shared.add(row))?.into_iter().map(|(_, it)| it).collect())

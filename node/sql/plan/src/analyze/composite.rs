@@ -62,6 +62,7 @@ impl Analyzer<'_> {
             return Ok(Typed::new(Raw::Call(FuncRef(&NAME_BYTE), args), SqlType::QChar));
         }
         if let (SqlType::Jsonb, ast::Subscript::Index(at)) = (given, subscript) {
+            self.gate("a subscript of jsonb")?;
             // As a path, a string may stand for an array's index, and a number for an object's key.
             let at = self.expr(scope, at, clause)?;
             let at = self.coerce(at, TypeSpec::plain(SqlType::Text), CastContext::Explicit)?;
@@ -240,6 +241,7 @@ impl Analyzer<'_> {
             let names = shown.map(|it| it.name.clone()).collect();
             it.whole_rows.extend(table.first().map(|first| (first.pos, names)));
         });
+        self.gate_whole_row(&columns)?;
         let (mut members, mut absent) = (Vec::new(), Vec::new());
         for column in &columns {
             let parts = [table, &[ast::Ident::synthetic(&column.name)]].concat();

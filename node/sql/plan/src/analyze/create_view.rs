@@ -30,6 +30,7 @@ pub fn new_view(
 ) -> Result<(Vec<ColumnDesc>, ViewDesc)> {
     let analyzer = || {
         let mut analyzer = Analyzer::new(info, catalog, Vec::new());
+        analyzer.is_new_definition = true;
         analyzer.views.open.push(id);
         analyzer.views.is_definition = true;
         analyzer

@@ -123,6 +123,7 @@ impl Analyzer<'_> {
                 )
             }
             NamedRelation::Virtual(table) => {
+                self.gate_virtual_table(&table)?;
                 for need in virtual_needs(self.info, self.snapshot, &table) {
                     self.needs.add_shared(self.run_as, need);
                 }
@@ -143,7 +144,7 @@ impl Analyzer<'_> {
                         TypeSpec::plain(*ty),
                     );
                     c.schema = Some((table.database.clone(), table.schema.to_owned()));
-                    c.hidden = *column == TABLEOID.0;
+                    c.hidden = *column == TABLEOID.0 || self.gate_column(&c).is_err();
                     c
                 });
                 let scope = Scope::of(columns.collect());

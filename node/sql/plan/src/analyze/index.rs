@@ -87,10 +87,11 @@ impl Analyzer<'_> {
         table: &Arc<TableDesc>,
         e: &ast::Expr,
         place: &'static str,
+        is_new: bool,
     ) -> Result<Typed> {
         let info = AnalysisContext { env: &env, ..self.info };
         let mut analyzer = Analyzer::new(info, self.snapshot, Vec::new());
-        analyzer.home = Some(table.database);
+        (analyzer.home, analyzer.is_new_definition) = (Some(table.database), is_new);
         let mut typed = analyzer.expr(&mut stored_scope(table), e, Clause::Plain(place))?;
         typed.expr.rewrite(&mut |part| {
             if let Some(time) = literal_time(part, info.env) {
@@ -111,13 +112,13 @@ impl Analyzer<'_> {
         is_new: bool,
     ) -> Result<Typed> {
         let neutral = self.info.neutral_env;
-        let typed = self.expression_under(neutral.clone(), table, e, place)?;
+        let typed = self.expression_under(neutral.clone(), table, e, place, is_new)?;
         if !is_new || typed.expr.has(|_| true) {
             return Ok(typed);
         }
         let mut own = self.info.env.clone();
         own.dialect = neutral.dialect;
-        if self.expression_under(own, table, e, place)?.expr == typed.expr {
+        if self.expression_under(own, table, e, place, is_new)?.expr == typed.expr {
             return Ok(typed);
         }
         Err(SqlError::new(

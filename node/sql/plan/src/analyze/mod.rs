@@ -54,6 +54,7 @@ mod table;
 mod table_source;
 mod types;
 mod utility;
+mod version_gate;
 mod view;
 mod window;
 mod with;
@@ -178,6 +179,8 @@ pub(crate) struct Analyzer<'a> {
     views: Expansion,
     /// The record of the resolved names, if the text is going to be stored.
     bindings: Option<Box<Bindings>>,
+    /// Whether the text is that of a new definition, which other nodes will analyze too.
+    is_new_definition: bool,
     /// The database of the table whose stored expression is being analyzed.
     home: Option<u64>,
 }
@@ -226,6 +229,7 @@ impl<'a> Analyzer<'a> {
             locked: LockedItems::default(),
             views: Expansion::default(),
             bindings: None,
+            is_new_definition: false,
             home: None,
         }
     }
@@ -450,6 +454,7 @@ impl<'a> Analyzer<'a> {
         to: TypeSpec,
         context: crdb_value::cast::CastContext,
     ) -> Result<Raw> {
+        self.gate_literal(&typed, to.ty)?;
         if let Some(value) = self.bind_literal(&typed, to.ty)? {
             return Ok(value);
         }

@@ -48,6 +48,7 @@ impl Analyzer<'_> {
         let (exprs, columns): (Vec<Raw>, Vec<Column>) =
             items.into_iter().map(|it| (it.typed.expr, it.column)).unzip();
         let mut list = SelectList::new(exprs, matches!(select.distinct, ast::Distinct::Distinct));
+        self.gate_distinct_order(if is_distinct { order_by } else { &[] })?;
         self.order_by(&mut scope, order_by, &columns, &mut list)?;
         if let ast::Distinct::On(exprs) = &select.distinct {
             for e in exprs {
@@ -62,6 +63,7 @@ impl Analyzer<'_> {
         // All clauses are analyzed, so the set of used columns is complete.
         self.bind(|it| it.add_reads(&scope));
         self.need_reads(&scope.columns);
+        scope.columns.iter().filter(|it| it.used).try_for_each(|it| self.gate_column(it))?;
         let exprs: Vec<&mut Raw> = list.exprs.iter_mut().chain(&mut having).collect();
         if !groups.keys.is_empty()
             || select.grouping.is_some()
@@ -182,6 +184,7 @@ impl Analyzer<'_> {
                 SqlError::new(SqlState::UNDEFINED_TABLE, message).with_position(name.pos().0);
             return if own.is_empty() { Err(error) } else { Ok(own) };
         };
+        self.gate("all columns of an outer query's table")?;
         let mut inner = self.outer_queries.split_off(index);
         let level = inner.len();
         let items =
@@ -268,6 +271,9 @@ impl Analyzer<'_> {
                     "aggregate functions are not allowed in GROUP BY",
                 )
                 .with_position(e.pos().0));
+            }
+            if matches!(e, ast::Expr::Subquery(..)) && needs_apply(&typed.expr) {
+                self.gate("a correlated subquery in GROUP BY")?;
             }
             groups.push(typed.expr);
         }

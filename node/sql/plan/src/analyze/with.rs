@@ -55,7 +55,10 @@ impl Analyzer<'_> {
         self.ctes.push(HashMap::new());
         self.has_separate_parts |=
             with.ctes.iter().any(|it| !matches!(it.statement, ast::DataStatement::Query(_)));
-        for cte in definition_order(with) {
+        for (cte, written) in definition_order(with).into_iter().zip(&with.ctes) {
+            if !std::ptr::eq(cte, written) {
+                self.gate("a WITH query that reads a later one")?;
+            }
             let analyzed = match &cte.statement {
                 ast::DataStatement::Query(query) => self.with_query(query, cte, with.recursive),
                 _ if is_top_level => self.with_write(cte, with.recursive),

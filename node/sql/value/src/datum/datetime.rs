@@ -102,6 +102,11 @@ const ABBREVIATIONS: &[(&str, i64)] = &[
     ("PHT", 480), ("PKT", 300), ("PST", -480), ("SAST", 120), ("SGT", 480), ("WAT", 60),
 ];
 
+/// Whether a word is an abbreviation, such as `PST`, and not the name of a zone.
+pub fn is_zone_abbreviation(word: &str) -> bool {
+    ABBREVIATIONS.iter().any(|(name, _)| name.eq_ignore_ascii_case(word.trim()))
+}
+
 /// Like [`parse_zone`], for literals and AT TIME ZONE, which also take abbreviations such as `PST`.
 pub fn parse_zone_or_abbreviation(text: &str) -> Option<TimeZone> {
     let known = ABBREVIATIONS.iter().find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));

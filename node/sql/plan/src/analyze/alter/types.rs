@@ -139,6 +139,7 @@ impl Drafter<'_> {
         let name = ast::Ident::synthetic(column.name.as_str());
         let own = ast::Expr::Column(ast::ColumnRef { parts: vec![name] });
         let mut analyzer = self.analyzer();
+        analyzer.is_new_definition = true;
         let typed = analyzer.transform_expression(&self.table, using.unwrap_or(&own))?;
         let value = analyzer.coerce(typed, spec, CastContext::Assignment).map_err(|error| {
             let what = format!("column \"{}\"", column.name);

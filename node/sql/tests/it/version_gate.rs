@@ -1,0 +1,67 @@
+//! Tests that no definition is stored that a node of the earlier release cannot analyze.
+
+use crdb_keys::layout;
+use crdb_settings::Version;
+
+use crate::access::{code, must};
+use crate::harness::{Cluster, block_on, put};
+
+const TABLE: &str = "CREATE TABLE t (k int PRIMARY KEY, f float8, j jsonb, at timestamptz)";
+
+/// Queries that 0.1-10 refuses.
+const QUERIES: &[&str] = &[
+    "SELECT float8(k) FROM t",
+    "SELECT round(f, 1) FROM t",
+    "SELECT j['a'] FROM t",
+    "SELECT row_security_active('t')",
+    "SELECT at AT TIME ZONE 'jst' FROM t",
+    "SELECT at > '2020-01-01 10:00 PST' FROM t",
+    "SELECT (k, k) = (SELECT 1, 1) FROM t",
+    "SELECT b.k FROM t a, LATERAL (SELECT a.*) b",
+    "SELECT ((SELECT 1) UNION SELECT 1)",
+    "SELECT to_json(x) FROM (SELECT 1 AS a, 1 AS a) x",
+    "SELECT DISTINCT k + (SELECT 1) FROM t ORDER BY k + (SELECT 1)",
+    "SELECT (SELECT t.k) FROM t GROUP BY (SELECT t.k)",
+    "WITH RECURSIVE a AS (SELECT * FROM b), b AS (SELECT 1 AS n) SELECT * FROM a",
+    "SELECT grantee FROM information_schema.column_privileges",
+    "SELECT notices FROM crdb_internal.jobs",
+];
+
+const CHANGES: &[&str] = &[
+    "CREATE TABLE u (f float8 DEFAULT float8(1))",
+    "CREATE TABLE v (j jsonb, a jsonb AS (j['a']) STORED)",
+    "ALTER TABLE t ADD CHECK (round(f, 1) > 0)",
+    "ALTER TABLE t ALTER at SET DEFAULT '2020-01-01 10:00 PST'",
+    "ALTER TABLE t ALTER f TYPE float8 USING round(f, 1)",
+    "CREATE INDEX ON t (round(f, 2))",
+    "CREATE INDEX ON t (k) WHERE j['a'] = '1'",
+];
+
+#[test]
+fn new_syntax_is_stored_only_after_the_finalization() {
+    let cluster = Cluster::new(1);
+    let set_version = |version: Version| {
+        put(&cluster.local, layout::setting_key("version"), version.to_string().into());
+        block_on(cluster.nodes[0].runtime.refresh_settings()).unwrap();
+    };
+    set_version(Version::SCALE);
+    let mut session = cluster.session(0);
+    must(&mut session, TABLE);
+    let views = QUERIES.iter().zip(0..).map(|(query, n)| format!("CREATE VIEW v{n} AS {query}"));
+    let gated: Vec<String> = CHANGES.iter().map(|it| (*it).to_owned()).chain(views).collect();
+    for sql in &gated {
+        assert_eq!(code(&mut session, sql), "55000", "{sql}");
+    }
+    for sql in QUERIES {
+        must(&mut session, sql);
+    }
+    must(
+        &mut session,
+        "CREATE VIEW old AS SELECT round(1.25, 1), 'PST', * FROM crdb_internal.jobs",
+    );
+    assert_eq!(code(&mut session, "SELECT notices FROM old"), "42703");
+    set_version(Version::V0_2);
+    for sql in &gated {
+        must(&mut session, sql);
+    }
+}
