@@ -47,3 +47,7 @@ WITH RECURSIVE r (x) AS MATERIALIZED (SELECT 1 UNION ALL SELECT x + 1 FROM r) SE
 -- DISTINCT may repeat an uncorrelated subquery in ORDER BY.
 
 SELECT DISTINCT k * 0 + (SELECT 1) FROM t ORDER BY k * 0 + (SELECT 1)
+
+-- FILTER guards a correlated subquery in the argument.
+
+SELECT sum((SELECT 2 / (t.k - 1) FROM t u WHERE u.k = t.k)) FILTER (WHERE k > 1) FROM t

@@ -10,7 +10,8 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::raw::{
-    Aggregate, Raw, SharedOperands, Typed, Unplanned, has_aggregate, has_srf, needs_apply,
+    Aggregate, Raw, SharedOperands, Typed, Unplanned, has_aggregate, has_srf, must_run_once,
+    needs_apply,
 };
 use super::scope::{Clause, Scope};
 use super::types::common_type;
@@ -314,6 +315,14 @@ impl Analyzer<'_> {
             }
             args.push(typed.expr);
             aggregate.order.push((key.descending, self.nulls_first(key)));
+        }
+        // Correlated subqueries run before the aggregation, so they need the filter as a guard.
+        if let Some(filter) = filter.as_ref().filter(|it| !must_run_once(it)) {
+            for arg in args.iter_mut().filter(|it| needs_apply(it)) {
+                let value = std::mem::replace(arg, Raw::Const(Datum::Null));
+                let branches = vec![(self.copy_of(filter)?, value)];
+                *arg = Raw::Case { branches, otherwise: Box::new(Raw::Const(Datum::Null)) };
+            }
         }
         Ok(aggregate_call(aggregate, args, filter))
     }
