@@ -178,8 +178,15 @@ pub(crate) fn may_fail(e: &Expr) -> bool {
         _ if e.is_row_independent() => return false,
         Expr::Case { .. } | Expr::Coalesce(_) | Expr::InSlot { .. } => true,
         Expr::Cast { from, to, .. } => {
-            matches!(from, SqlType::Date | SqlType::Timestamp)
-                && matches!(to.ty, SqlType::Timestamp | SqlType::TimestampTz)
+            use SqlType::{Date, Int2, Int4, Int8, Text, Timestamp, TimestampTz, Uuid};
+            matches!(
+                (from, to.ty),
+                (Date | Timestamp | TimestampTz, Date | Timestamp | TimestampTz)
+                    | (Int2 | Int4 | Int8 | Uuid, Text)
+            )
+        }
+        Expr::Call(function, args) if function.0.name == "date_trunc" => {
+            matches!(args.as_slice(), [unit, _] if unit.is_row_independent())
         }
         Expr::Binary(op, ..) => op.result == SqlType::Numeric && matches!(op.name, "+" | "-" | "*"),
         Expr::Call(function, args) => {

@@ -149,6 +149,12 @@ const QUERIES: &[(u64, &str)] = &[
     (46, "SELECT DISTINCT ON (customer) id FROM orders ORDER BY customer, created LIMIT 10"),
     (51, "SELECT DISTINCT ON (customer) id FROM orders ORDER BY customer, created DESC LIMIT 10"),
     (46, "SELECT DISTINCT customer FROM orders ORDER BY customer LIMIT 10"),
+    (
+        4000,
+        "SELECT id FROM orders a WHERE total = 1 OR NOT EXISTS (SELECT FROM orders b
+          WHERE b.created::date = a.created::date AND b.total::text = a.status
+          AND date_trunc('hour', b.created) = a.created)",
+    ),
     (10, "SELECT id, total FROM orders WHERE status = 'open'"),
     (10, "SELECT * FROM orders WHERE 77 IS NULL OR customer = 77"),
     (10, "SELECT * FROM orders WHERE customer = coalesce(77, customer)"),
