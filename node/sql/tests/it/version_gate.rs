@@ -19,6 +19,14 @@ const QUERIES: &[&str] = &[
     "SELECT (k, k) = (SELECT 1, 1) FROM t",
     "SELECT b.k FROM t a, LATERAL (SELECT a.*) b",
     "SELECT ((SELECT 1) UNION SELECT 1)",
+    "SELECT ((SELECT 1) LIMIT 1)",
+    "SELECT (VALUES (1))",
+    "SELECT k = ANY ((SELECT 1) UNION SELECT 2) FROM t",
+    "SELECT k IN ((SELECT 1) + 1, 3) FROM t",
+    "SELECT (t.*)::text FROM t",
+    "SELECT cube FROM (SELECT 1 AS cube) x GROUP BY cube",
+    "WITH unnest AS (SELECT 1) SELECT 1",
+    "SELECT f FROM t JOIN (SELECT 1 AS k) x USING (k) GROUP BY k",
     "SELECT to_json(x) FROM (SELECT 1 AS a, 1 AS a) x",
     "SELECT DISTINCT k + (SELECT 1) FROM t ORDER BY k + (SELECT 1)",
     "SELECT (SELECT t.k) FROM t GROUP BY (SELECT t.k)",
@@ -63,5 +71,15 @@ fn new_syntax_is_stored_only_after_the_finalization() {
     set_version(Version::V0_2);
     for sql in &gated {
         must(&mut session, sql);
+    }
+}
+
+#[test]
+fn expressions_are_printed_as_the_earlier_release_parses_them() {
+    for (given, printed) in [
+        (r#"s::text COLLATE "C""#, r#"(s::text) COLLATE "C""#),
+        ("trim + exists", r#""trim" + "exists""#),
+    ] {
+        assert_eq!(crdb_sqlfront::parse_expression(given).unwrap().to_string(), printed);
     }
 }

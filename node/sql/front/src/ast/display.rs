@@ -48,6 +48,11 @@ impl Display for ColumnRef {
             // Without quotes, this is a call.
             [only] if only.value == "current_schema" => only.fmt(f),
             [only] if is_function_keyword(&only.value) => write!(f, "\"{}\"", only.value),
+            // The parser of 0.1-10 needs the quotes.
+            [first, rest @ ..] if matches!(&*first.value, "exists" | "trim") => {
+                write!(f, "\"{}\"", first.value)?;
+                rest.iter().try_for_each(|part| write!(f, ".{part}"))
+            }
             parts => write_dotted(f, parts),
         }
     }
@@ -221,9 +226,11 @@ impl Expr {
                 f.write_str(" END")
             }
             Expr::Cast { expr, ty, .. } => cast(f, expr, ty),
-            Expr::Collate { expr, collation, .. } => {
-                write!(f, "{} COLLATE {collation}", Operand(expr))
-            }
+            Expr::Collate { expr, collation, .. } => match expr.as_ref() {
+                // The parser of 0.1-10 needs the parentheses.
+                Expr::Cast { .. } => write!(f, "({expr}) COLLATE {collation}"),
+                _ => write!(f, "{} COLLATE {collation}", Operand(expr)),
+            },
             Expr::AtTimeZone { expr, zone, .. } => {
                 write!(f, "{} AT TIME ZONE {}", Operand(expr), Operand(zone))
             }

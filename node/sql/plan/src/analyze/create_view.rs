@@ -40,6 +40,7 @@ pub fn new_view(
     query.visit(&mut refusals);
     refusals.0.map_or(Ok(()), |feature| Err(SqlError::unsupported(feature)))?;
     let outputs = analyzer().top_query(&query)?.columns;
+    analyzer().gate_syntax(|visitor| query.visit(visitor))?;
     let columns = view_columns(info, &outputs, &create.columns)?;
 
     query.visit(&mut Numberer::default());

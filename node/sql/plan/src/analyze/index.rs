@@ -93,6 +93,7 @@ impl Analyzer<'_> {
         let mut analyzer = Analyzer::new(info, self.snapshot, Vec::new());
         (analyzer.home, analyzer.is_new_definition) = (Some(table.database), is_new);
         let mut typed = analyzer.expr(&mut stored_scope(table), e, Clause::Plain(place))?;
+        analyzer.gate_syntax(|visitor| e.clone().visit(visitor))?;
         typed.expr.rewrite(&mut |part| {
             if let Some(time) = literal_time(part, info.env) {
                 *part = time;

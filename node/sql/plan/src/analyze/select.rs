@@ -72,6 +72,7 @@ impl Analyzer<'_> {
             || exprs.iter().any(|e| has_aggregate(e))
         {
             plan = self.aggregate_stage(plan, &scope, groups, exprs)?;
+            self.gate_grouping(&scope, &select.group_by)?;
         }
         if let Some(condition) = having {
             plan = self.filter(plan, condition)?;

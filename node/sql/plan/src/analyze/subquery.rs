@@ -122,7 +122,6 @@ impl Analyzer<'_> {
                 Ok(boolean(if *negated { Raw::Not(Box::new(exists)) } else { exists }))
             }
             ast::Expr::Subquery(query, pos) => {
-                self.gate_scalar_subquery(query)?;
                 let nested = self.nested(scope, query, clause)?;
                 let column = single_column(&nested, *pos)?;
                 Ok(Typed::new(self.wrap(nested, SubqueryKind::Scalar, Vec::new()), column))

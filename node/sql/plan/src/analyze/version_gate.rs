@@ -5,14 +5,14 @@ use std::collections::HashSet;
 
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_sql_catalog::VirtualDesc;
-use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::{self, Visitor};
 use crdb_value::datetime::is_zone_abbreviation;
 use crdb_value::system_names::CRDB_INTERNAL;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::raw::{Raw, Typed};
-use super::scope::ScopeColumn;
+use super::scope::{Scope, ScopeColumn};
 
 /// The functions that 0.2 adds.
 const FUNCTIONS: &[&str] = &["pg_cancel_backend", "pg_terminate_backend", "row_security_active"];
@@ -25,6 +25,70 @@ const VIRTUAL_COLUMN: (&str, &str) = (CRDB_INTERNAL, "notices");
 /// Returns the text of a string constant.
 fn literal(value: &Typed) -> Option<&str> {
     if let Raw::Const(Datum::Text(text)) = &value.expr { Some(text) } else { None }
+}
+
+/// Returns the name of an unqualified column.
+fn bare_name(e: &ast::Expr) -> Option<&str> {
+    let ast::Expr::Column(column) = e else { return None };
+    column.qualifier().is_empty().then(|| column.column().value.as_str())
+}
+
+/// Finds syntax whose printed form the parser of 0.1-10 rejects or misreads.
+struct NewSyntax(Option<&'static str>);
+
+impl NewSyntax {
+    fn note(&mut self, is_found: bool, feature: &'static str) {
+        self.0 = self.0.or(is_found.then_some(feature));
+    }
+}
+
+impl Visitor for NewSyntax {
+    fn expr(&mut self, e: &mut ast::Expr) {
+        let begins = |text: String, all: &[&str]| all.iter().any(|it| text.starts_with(it));
+        let query = match &*e {
+            ast::Expr::Subquery(query, _) => query,
+            ast::Expr::Quantified(it) => match &it.over {
+                ast::Quantifier::Query(query) => query,
+                ast::Quantifier::Array(_) => return,
+            },
+            ast::Expr::InList { list, .. } => {
+                let first = list.first().map(|it| match it {
+                    ast::Expr::Subscript { expr, .. } => expr.to_string(),
+                    other => other.to_string(),
+                });
+                let first = first.unwrap_or_default();
+                let is_found = begins(first, &["(SELECT ", "(WITH "]);
+                return self.note(is_found, "a list that begins with a subquery");
+            }
+            ast::Expr::Cast { expr, .. } => {
+                let is_found = matches!(&**expr, ast::Expr::Field { field, .. } if field.value == ast::ALL_FIELDS);
+                return self.note(is_found, "a cast of table.*");
+            }
+            _ => return,
+        };
+        // A second pair of parentheses alone does no harm.
+        let text = match (query.to_string(), &query.body) {
+            (text, ast::QueryBody::Query(inner)) if text == query.body.to_string() => {
+                inner.to_string()
+            }
+            (text, _) => text,
+        };
+        let is_found = begins(text, &["(", "VALUES "]);
+        self.note(is_found, "a subquery that begins with a parenthesis or VALUES");
+    }
+
+    fn query(&mut self, query: &mut ast::Query) {
+        let mut names = query.with.iter().flat_map(|it| &it.ctes).map(|it| &*it.alias.name.value);
+        self.note(
+            names.any(|it| matches!(it, "recursive" | "unnest")),
+            "this name of a WITH query",
+        );
+    }
+
+    fn select(&mut self, select: &mut ast::Select) {
+        let mut names = select.group_by.iter().filter_map(bare_name);
+        self.note(names.any(|it| matches!(it, "cube" | "rollup")), "this name in GROUP BY");
+    }
 }
 
 impl Analyzer<'_> {
@@ -86,16 +150,21 @@ impl Analyzer<'_> {
         if is_newer { self.gate(&column.name) } else { Ok(()) }
     }
 
-    /// Gates a scalar subquery such as `((SELECT 1) UNION SELECT 2)`.
-    pub(super) fn gate_scalar_subquery(&self, query: &ast::Query) -> Result<()> {
-        let mut first = &query.body;
-        while let ast::QueryBody::SetOp { left, .. } = first {
-            first = left;
+    /// Gates the syntax that only the parser of 0.2 reads, in the tree that `visit` walks.
+    pub(super) fn gate_syntax(&self, visit: impl FnOnce(&mut dyn Visitor)) -> Result<()> {
+        let mut found = NewSyntax(None);
+        if self.is_new_definition {
+            visit(&mut found);
         }
-        let is_set_operation = matches!(query.body, ast::QueryBody::SetOp { .. });
-        match query.with.is_none() && is_set_operation && matches!(first, ast::QueryBody::Query(_))
-        {
-            true => self.gate("a subquery that begins with a parenthesis"),
+        found.0.map_or(Ok(()), |feature| self.gate(feature))
+    }
+
+    /// Gates a GROUP BY whose primary key is named by a column of USING.
+    pub(super) fn gate_grouping(&self, scope: &Scope, group_by: &[ast::Expr]) -> Result<()> {
+        let is_merged = |name: &str| scope.columns.iter().any(|it| it.merged && it.name == name);
+        let has_key = self.bindings.as_ref().is_some_and(|it| !it.grouping_keys.is_empty());
+        match has_key && group_by.iter().filter_map(bare_name).any(is_merged) {
+            true => self.gate("a column of USING as the key of GROUP BY"),
             false => Ok(()),
         }
     }
