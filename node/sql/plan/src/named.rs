@@ -2,7 +2,6 @@
 //! descriptions of its cursors.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use crdb_sql_catalog::limits::Limits;
@@ -21,16 +20,11 @@ pub struct NamedStatement {
     /// The time of its creation, in microseconds since the Unix epoch.
     pub micros: i64,
     pub executions: u64,
-    /// The bytes that it adds to the memory of the session's statements.
-    pub bytes: usize,
 }
 
 /// The prepared statements of a session. PREPARE and the protocol share their names.
 #[derive(Default)]
-pub struct NamedStatements {
-    by_name: Mutex<BTreeMap<String, NamedStatement>>,
-    bytes: AtomicUsize,
-}
+pub struct NamedStatements(Mutex<BTreeMap<String, NamedStatement>>);
 
 fn undefined_statement(name: &str) -> SqlError {
     let message = format!("prepared statement \"{name}\" does not exist");
@@ -40,7 +34,7 @@ fn undefined_statement(name: &str) -> SqlError {
 impl NamedStatements {
     /// Adds a statement. Fails if the name is taken, or if there are too many.
     pub fn add(&self, name: String, new: NamedStatement, limits: &Limits) -> Result<()> {
-        let (mut all, max) = (self.by_name.lock(), limits.prepared_statements);
+        let (mut all, max) = (self.0.lock(), limits.prepared_statements);
         if all.contains_key(&name) {
             let message = format!("prepared statement \"{name}\" already exists");
             return Err(SqlError::new(SqlState::DUPLICATE_STATEMENT, message));
@@ -50,37 +44,28 @@ impl NamedStatements {
             let error = SqlError::new(SqlState::PROGRAM_LIMIT, message);
             return Err(error.with_hint("Close or DEALLOCATE unused statements."));
         }
-        self.bytes.fetch_add(new.bytes, Ordering::Relaxed);
         all.insert(name, new);
         Ok(())
     }
 
     /// Returns a statement, or `None` if it is empty. With `executes`, counts an execution.
     pub fn get(&self, name: &str, executes: bool) -> Result<Option<Arc<Prepared>>> {
-        let mut all = self.by_name.lock();
+        let mut all = self.0.lock();
         let found = all.get_mut(name).ok_or_else(|| undefined_statement(name))?;
         found.executions += u64::from(executes);
         Ok(found.prepared.clone())
     }
 
     pub fn remove(&self, name: &str) -> Result<()> {
-        let old = self.by_name.lock().remove(name).ok_or_else(|| undefined_statement(name))?;
-        self.bytes.fetch_sub(old.bytes, Ordering::Relaxed);
-        Ok(())
+        self.0.lock().remove(name).map(drop).ok_or_else(|| undefined_statement(name))
     }
 
     pub fn clear(&self) {
-        self.by_name.lock().clear();
-        self.bytes.store(0, Ordering::Relaxed);
-    }
-
-    /// Returns the sum of the statements' bytes.
-    pub fn bytes(&self) -> usize {
-        self.bytes.load(Ordering::Relaxed)
+        self.0.lock().clear();
     }
 
     pub fn list(&self) -> BTreeMap<String, NamedStatement> {
-        self.by_name.lock().clone()
+        self.0.lock().clone()
     }
 }
 

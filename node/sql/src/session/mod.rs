@@ -79,13 +79,11 @@ use crdb_sql_runtime::activity::{
 };
 use crdb_sql_runtime::catalog_cache::Snapshot;
 use crdb_sql_runtime::context::SessionInfo;
-use crdb_sql_runtime::memory::Account;
 use crdb_sql_runtime::statement_stats::StatsScope;
 use crdb_sqlfront::ast;
 use crdb_value::datetime::parse_zone;
 use crdb_value::{DateOrder, FormatSettings, Result, SqlError};
 pub use declare::PortalRows;
-use parking_lot::Mutex;
 use plan_cache_mode::PlanCacheMode;
 pub use result_rights::ResultRights;
 pub use results::{Execution, RemainingRows};
@@ -126,8 +124,6 @@ pub struct Session {
     /// The variables to restore if the running batch fails; see `variable_scope`.
     vars_before_batch: Option<Vars>,
     cursors: cursors::Cursors,
-    /// The reservation for the named prepared statements.
-    statement_memory: Mutex<Account>,
     /// Changed variables to report with the next result.
     pending_parameters: Vec<(String, String)>,
     pending_notices: Vec<Notice>,
@@ -173,7 +169,6 @@ impl Session {
         vars.set("dialect", node.settings.get(DEFAULT_DIALECT).name())?;
         let mut env = Env::new(Arc::clone(&node.env), args.user, args.session_id, vars);
         (env.identity, env.rights) = (identity, Rights::default());
-        let statement_memory = Account::new(&registration.memory(), &node.limits);
         let mut session = Self {
             info: SessionInfo {
                 env,
@@ -200,7 +195,6 @@ impl Session {
             txn: None,
             vars_before_batch: None,
             cursors: cursors::Cursors::default(),
-            statement_memory: Mutex::new(statement_memory.with_limit(usize::MAX)),
             pending_parameters: Vec::new(),
             pending_notices: Vec::new(),
             client_variables: args

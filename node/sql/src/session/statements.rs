@@ -29,34 +29,9 @@ pub(super) fn execute_of(statement: &Statement) -> Option<&ast::Execute> {
 impl Session {
     /// Names a statement for the protocol. `None` stands for an empty query string.
     pub fn add_statement(&self, name: String, prepared: Option<Arc<Prepared>>) -> Result<()> {
-        self.name_statement(name, prepared, None, self.now_micros())
-    }
-
-    fn name_statement(
-        &self,
-        name: String,
-        prepared: Option<Arc<Prepared>>,
-        prepare_text: Option<Arc<str>>,
-        micros: i64,
-    ) -> Result<()> {
-        let (statements, limits) = (&self.info.effects.statements, &self.info.node.limits);
-        // A plan has reserved the rest itself.
-        let bytes = prepared.as_ref().map_or(0, |it| it.plan().memory.bytes);
-        let bytes = bytes.min(limits.uncounted_plan_bytes);
-        self.reserve_for_statements(statements.bytes() + bytes)?;
-        let statement = NamedStatement { prepared, prepare_text, micros, executions: 0, bytes };
-        statements.add(name, statement, limits).inspect_err(|_| self.release_statements())
-    }
-
-    fn reserve_for_statements(&self, bytes: usize) -> Result<()> {
-        let counted = bytes.saturating_sub(self.info.node.limits.uncounted_plan_bytes);
-        let reserved = self.statement_memory.lock().resize_to(counted);
-        reserved.map_err(|error| error.with_hint("Close or DEALLOCATE unused statements."))
-    }
-
-    /// Shrinks the reservation to the statements that remain, which cannot fail.
-    fn release_statements(&self) {
-        drop(self.reserve_for_statements(self.info.effects.statements.bytes()));
+        let micros = self.now_micros();
+        let statement = NamedStatement { prepared, prepare_text: None, micros, executions: 0 };
+        self.info.effects.statements.add(name, statement, &self.info.node.limits)
     }
 
     /// Returns a named statement, or `None` if it is empty. With `executes`, counts an execution.
@@ -67,7 +42,6 @@ impl Session {
     /// Forgets a named statement, if it exists.
     pub fn remove_statement(&self, name: &str) {
         drop(self.info.effects.statements.remove(name));
-        self.release_statements();
     }
 
     /// Returns the columns of a FETCH or EXECUTE, which are those of the object that it names.
@@ -115,9 +89,14 @@ impl Session {
             text: text.to_owned(),
             placeholders: prepare.placeholders,
         });
-        let prepared = Arc::new(self.prepare_typed(&parsed, &types).await?);
-        let (name, micros) = (prepare.name.value.clone(), self.info.env.statement_micros);
-        self.name_statement(name, Some(prepared), Some(text.into()), micros)?;
+        let statement = NamedStatement {
+            prepared: Some(Arc::new(self.prepare_typed(&parsed, &types).await?)),
+            prepare_text: Some(text.into()),
+            micros: self.info.env.statement_micros,
+            executions: 0,
+        };
+        let name = prepare.name.value.clone();
+        self.info.effects.statements.add(name, statement, &self.info.node.limits)?;
         Ok(ExecResult { tag: "PREPARE".to_owned(), ..ExecResult::default() })
     }
 
@@ -128,7 +107,6 @@ impl Session {
             Some(name) => statements.remove(&name.value)?,
             None => statements.clear(),
         }
-        self.release_statements();
         let tag = if name.is_some() { "DEALLOCATE" } else { "DEALLOCATE ALL" };
         Ok(ExecResult { tag: tag.to_owned(), ..ExecResult::default() })
     }

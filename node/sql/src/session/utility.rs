@@ -311,7 +311,7 @@ impl Session {
                 self.info.effects.sequences.discard();
                 self.info.effects.locks.unlock_all().await;
                 self.discard_temporary(cancel).await?;
-                self.deallocate(None)?;
+                self.info.effects.statements.clear();
                 self.cursors.0.clear();
                 let result = tagged("DISCARD ALL");
                 ExecResult { parameters, effect: Effect::ClosePortals, ..result }

@@ -54,7 +54,7 @@ fn cursors(info: &SessionInfo) -> Result<Vec<Row>> {
 }
 
 fn statement_row((name, statement): (String, NamedStatement)) -> Row {
-    let NamedStatement { prepared, prepare_text, micros, executions, .. } = statement;
+    let NamedStatement { prepared, prepare_text, micros, executions } = statement;
     let types = prepared.iter().flat_map(|it| &it.param_types).map(|ty| oid(ty.oid()));
     // Other sessions may share the statement.
     let custom =

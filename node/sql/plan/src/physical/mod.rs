@@ -32,7 +32,7 @@ pub use lookup::KeyLookup;
 pub(crate) use padding::Padding;
 pub(crate) use prefix::{pattern_operands, required_prefix};
 pub use prepared::{
-    CachedPlan, Column, Fingerprint, ParameterUse, PlanMemory, PlanSettings, PlanTables, Prepared,
+    CachedPlan, Column, Fingerprint, ParameterUse, PlanSettings, PlanTables, Prepared,
     UnnamedStatement,
 };
 pub use profile::{Profile, Work};
