@@ -17,9 +17,8 @@ crdb_settings::limits! {
         pub memory_divisor: usize = 4, min 1;
         /// The bytes that planning one statement may take, if its memory limit is lower.
         pub planning_bytes: usize = 512 << 20, min 512 << 20;
-        /// The bytes of a plan, and of the prepared statements of a session, that do not count
-        /// towards the node's SQL memory.
-        pub uncounted_plan_bytes: usize = 32 << 20, min 4 << 20;
+        /// The bytes that planning one statement takes without reserving SQL memory.
+        pub uncounted_planning_bytes: usize = 32 << 20, min 4 << 20;
         /// The granularity in bytes in which a statement reserves memory from its node.
         pub memory_step: usize = 64 << 10, min 1;
         /// The bytes of rows beyond which an operator spills even if its statement has room.

@@ -6,12 +6,10 @@
 //! Nor does the planner count its memory. It stays on one thread, so the allocator's counters for
 //! that thread measure all of it, whatever the shape of the statement.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_sql_plan::analyze::{AnalysisContext, Analyzed, analyze};
 use crdb_sql_plan::interrupt::Interrupt;
-use crdb_sql_plan::physical::PlanMemory;
 use crdb_sql_runtime::catalog_cache::Snapshot;
 use crdb_sql_runtime::memory::Account;
 use crdb_sqlfront::Parsed;
@@ -34,29 +32,27 @@ impl HeapGrowth {
 }
 
 impl Session {
-    /// Analyzes and plans a statement. See [`analyze`] for `given` and `values`.
+    /// Analyzes and plans a statement, and returns the bytes of its plan. See [`analyze`] for `given` and `values`.
     pub(super) fn plan_statement(
         &self,
         snapshot: &Snapshot,
         parsed: &Parsed,
         given: &[Option<SqlType>],
         values: Option<&[Datum]>,
-    ) -> Result<(Analyzed, PlanMemory)> {
+    ) -> Result<(Analyzed, usize)> {
         let node = &self.info.node;
         let heap = HeapGrowth { read: node.thread_heap_bytes, before: (node.thread_heap_bytes)() };
-        let uncounted = node.limits.uncounted_plan_bytes;
+        let uncounted = node.limits.uncounted_planning_bytes;
         let new_account = || {
             let limit = node.limits.memory_bytes.max(node.limits.planning_bytes);
             Account::new(&self.info.memory, &node.limits).with_limit(limit)
         };
-        let with_memory = |analyzed: Analyzed| {
-            let mut memory = PlanMemory { bytes: heap.bytes(), reservation: None };
-            if memory.bytes > uncounted {
-                let mut account = new_account();
-                account.resize_to(memory.bytes - uncounted)?;
-                memory.reservation = Some(Arc::new(account));
+        let with_size = |analyzed: Analyzed| {
+            let bytes = heap.bytes();
+            if bytes > uncounted {
+                new_account().resize_to(bytes - uncounted)?;
             }
-            Ok((analyzed, memory))
+            Ok((analyzed, bytes))
         };
         let plan = |interrupt: &Interrupt| {
             let info = AnalysisContext { interrupt, ..self.info.analysis() };
@@ -75,21 +71,19 @@ impl Session {
                 Interrupt::new(deadline((node.limits.planning_slice, "the slice has ended")));
             let planned = plan(&slice);
             if !slice.was_raised() {
-                return planned.and_then(with_memory);
+                return planned.and_then(with_size);
             }
         }
         let (cancel, timeout) = (self.cancel_flag(), self.time_limit().map(deadline));
-        let account = Arc::new(Mutex::new(new_account()));
-        let growing = Arc::clone(&account);
+        let account = Mutex::new(new_account());
         let interrupt = Interrupt::new(move || {
             cancel.check()?;
-            growing.lock().resize_to(heap.bytes().saturating_sub(uncounted))?;
+            account.lock().resize_to(heap.bytes().saturating_sub(uncounted))?;
             timeout.as_ref().map_or(Ok(()), |check| check())
         });
         let mut planned = None;
         node.timer.run_blocking(&mut || planned = Some(plan(&interrupt)));
-        // A plan may keep a copy of the interrupt.
-        account.lock().resize_to(0)?;
-        with_memory(planned.ok_or_else(|| SqlError::internal("the planner has not run"))??)
+        drop(interrupt);
+        with_size(planned.ok_or_else(|| SqlError::internal("the planner has not run"))??)
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use crdb_sql_plan::analyze::Analyzed;
 use crdb_sql_plan::physical::{
-    CachedPlan, Column, ParameterUse, PlanMemory, PlanTables, Prepared, StatementPlan,
+    CachedPlan, Column, ParameterUse, PlanTables, Prepared, StatementPlan,
 };
 use crdb_sql_runtime::activity::StatementText;
 use crdb_sql_runtime::catalog_cache::{PRIVATE_VERSION, Snapshot};
@@ -110,7 +110,7 @@ impl Session {
                 statement: StatementPlan::Utility,
                 tables: PlanTables::default(),
                 parameters: ParameterUse::Negligible,
-                memory: PlanMemory::default(),
+                bytes: 0,
             };
             return Ok(Prepared {
                 parsed: Arc::clone(parsed),
@@ -162,7 +162,7 @@ impl Session {
         parsed: &Arc<Parsed>,
         given: &[Option<SqlType>],
     ) -> Result<Prepared> {
-        let (Analyzed { plan, columns, params, tables, parameters }, memory) =
+        let (Analyzed { plan, columns, params, tables, parameters }, bytes) =
             self.plan_statement(snapshot, parsed, given, None)?;
         let columns = match (&parsed.statement, columns) {
             (Statement::Show(show), _) => Some(show_columns(show)?),
@@ -182,7 +182,7 @@ impl Session {
             statement: plan,
             tables,
             parameters,
-            memory,
+            bytes,
         };
         Ok(Prepared {
             parsed: Arc::clone(parsed),
@@ -216,10 +216,10 @@ impl Session {
         }
         prepared.custom_plans.fetch_add(1, Ordering::Relaxed);
         let given: Vec<_> = prepared.param_types.iter().copied().map(Some).collect();
-        let (analyzed, memory) =
+        let (analyzed, bytes) =
             self.plan_statement(snapshot, &prepared.parsed, &given, Some(values))?;
         // The privileges and locks remain those of the generic plan, which cover every value.
-        let CachedPlan { version, settings, tables, parameters, statement: _, memory: _ } = generic;
+        let CachedPlan { version, settings, tables, parameters, statement: _, bytes: _ } = generic;
         let (settings, tables) = (Arc::clone(settings), tables.clone());
         Ok(Some(CachedPlan {
             version: *version,
@@ -227,7 +227,7 @@ impl Session {
             statement: analyzed.plan,
             tables,
             parameters: *parameters,
-            memory,
+            bytes,
         }))
     }
 
@@ -367,12 +367,7 @@ impl Session {
         }
         // Utility statements other than transaction control are rare or quick to parse.
         if !matches!(plan.statement, StatementPlan::Utility) || plan.version == ANY_VERSION {
-            self.info.node.plans.insert(
-                text,
-                param_oids,
-                &plan.settings,
-                (prepared, plan.memory.bytes),
-            );
+            self.info.node.plans.insert(text, param_oids, &plan.settings, (prepared, plan.bytes));
         }
     }
 }

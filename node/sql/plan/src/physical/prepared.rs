@@ -1,6 +1,5 @@
 //! Prepared statements, and the description of their result columns.
 
-use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -61,16 +60,8 @@ pub struct CachedPlan {
     pub statement: StatementPlan,
     pub tables: PlanTables,
     pub parameters: ParameterUse,
-    pub memory: PlanMemory,
-}
-
-/// The memory of a plan.
-#[derive(Clone, Debug, Default)]
-pub struct PlanMemory {
     /// The bytes that planning has left allocated.
     pub bytes: usize,
-    /// The reservation of a large plan's bytes, which ends when it is dropped.
-    pub reservation: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 /// The influence of the parameters' values on the best plan of a statement.
