@@ -10,6 +10,8 @@
 #[expect(dead_code, reason = "the benchmark uses only a part of the test harness")]
 #[path = "../tests/it/harness.rs"]
 mod harness;
+#[path = "../tests/it/heap.rs"]
+mod heap;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -32,7 +32,8 @@ impl HeapGrowth {
 }
 
 impl Session {
-    /// Analyzes and plans a statement, and returns the bytes of its plan. See [`analyze`] for `given` and `values`.
+    /// Analyzes and plans a statement, and returns the bytes of its plan. See [`analyze`] for
+    /// `given` and `values`.
     pub(super) fn plan_statement(
         &self,
         snapshot: &Snapshot,

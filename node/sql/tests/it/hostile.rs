@@ -1,7 +1,7 @@
 //! Hostile statements that are too long, too deep or too large. Each gets a result or an error, and
 //! none crashes the process.
 
-use crdb_sql::{Datum, SqlState};
+use crdb_sql::{Datum, Limits, SqlState};
 
 use crate::access::{cluster, must};
 use crate::harness::{Cluster, block_on, run};
@@ -147,6 +147,11 @@ fn short_statements_do_not_expand_without_bound() {
     let long = format!("id IN ({})", list(20_000, &|n| n.to_string()));
     let joined = |n| format!("c{n} AS (SELECT id FROM c{0} p JOIN c{0} q USING (id))", n - 1);
     let large = list(50, &|n| format!("repeat('x', 15000000 + {n})"));
+    // The node's memory would otherwise end before these limits.
+    let limits = Limits { uncounted_planning_bytes: usize::MAX, ..Limits::default() };
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| local);
+    let mut session = cluster.session(0);
+    must(&mut session, "CREATE TABLE t (id INT PRIMARY KEY)");
     for (sql, expected) in [
         (
             format!("SELECT {long} FROM t GROUP BY {}", list(1000, &|_| "1".to_owned())),
@@ -165,7 +170,8 @@ fn short_statements_do_not_expand_without_bound() {
         ),
         (format!("SELECT {large}"), SqlState::PROGRAM_LIMIT),
     ] {
-        assert_eq!(code(&sql), Some(expected), "{}", &sql[..60]);
+        let error = block_on(run(&mut session, &sql)).unwrap_err();
+        assert_eq!(error.code, expected, "{}", &sql[..60]);
     }
 }
 
