@@ -83,3 +83,22 @@ fn a_varchar_that_becomes_text_is_compared_with_a_char_again() {
     must(&mut root, "ALTER TABLE d DROP CONSTRAINT same, ALTER v TYPE TEXT");
     assert_eq!(must(&mut root, "SELECT count(*) FROM d@i WHERE v = c"), ["0"]);
 }
+
+#[test]
+fn an_index_keeps_the_padding_that_queries_ignore() {
+    let (_cluster, mut root) = cluster();
+    must(&mut root, "CREATE TABLE u (id INT PRIMARY KEY, c CHAR(3), v VARCHAR(3))");
+    must(
+        &mut root,
+        "CREATE UNIQUE INDEX part ON u (c) WHERE c = v; CREATE INDEX ON u ((v IN (c)))",
+    );
+    // The first row has no entry in the partial index, as in 0.1-10.
+    must(&mut root, "INSERT INTO u VALUES (1, 'a', 'a '), (2, 'a', 'a')");
+    must(&mut root, "INSERT INTO u VALUES (3, 'a', 'a') ON CONFLICT (c) WHERE c = v DO NOTHING");
+    for condition in ["c = 'a' AND c = v", "(v IN (c)) = true", "v IN (c, 'z')"] {
+        let query = format!("SELECT id FROM u WHERE {condition} ORDER BY id");
+        assert_eq!(must(&mut root, &query), ["1", "2"], "{condition}");
+    }
+    let query = "SELECT id FROM u WHERE v NOT IN ('z'::CHAR(3), 'a')";
+    assert_eq!(must(&mut root, query), ["1"]);
+}

@@ -59,7 +59,8 @@ impl Analyzer<'_> {
     /// Types a literal or a `varchar` as `char(n)` if the other operand is one, so that trailing
     /// spaces are ignored.
     pub(super) fn coerce_to_char(&mut self, typed: Typed, other: SqlType) -> Result<Typed> {
-        if !matches!((typed.ty(), other), (SqlType::Unknown | SqlType::Varchar, SqlType::Bpchar)) {
+        let is_varchar = typed.ty() == SqlType::Varchar && !self.keeps_padding;
+        if other != SqlType::Bpchar || !(is_varchar || typed.ty() == SqlType::Unknown) {
             return Ok(typed);
         }
         Ok(Typed::new(self.coerce_implicit(typed, other)?, other))
@@ -196,7 +197,27 @@ impl Analyzer<'_> {
             return Ok(boolean(if negated { Raw::Not(Box::new(any)) } else { any }));
         }
         let value = self.expr(scope, e, clause)?;
-        let mut items = self.exprs(scope, list, clause)?;
+        let items = self.exprs(scope, list, clause)?;
+        let is_char = |item: &Typed| item.ty() == SqlType::Bpchar;
+        let is_mixed = items.iter().any(is_char) && !items.iter().all(is_char);
+        if value.ty() != SqlType::Varchar || !is_mixed || self.keeps_padding {
+            return self.typed_in_list(value, items, negated, pos).map(boolean);
+        }
+        // The value loses its trailing spaces only beside the items of type `char(n)`.
+        let mut shared = SharedOperands::default();
+        let (value, (chars, rest)) = (shared.add(value), items.into_iter().partition(is_char));
+        let first = self.typed_in_list(value.clone(), chars, false, pos)?;
+        let any = Raw::Or(Box::new(first), Box::new(self.typed_in_list(value, rest, false, pos)?));
+        Ok(boolean(shared.around(if negated { Raw::Not(Box::new(any)) } else { any })))
+    }
+
+    fn typed_in_list(
+        &mut self,
+        value: Typed,
+        mut items: Vec<Typed>,
+        negated: bool,
+        pos: ast::Pos,
+    ) -> Result<Raw> {
         let mut ty = value.ty();
         // Untyped literals take the common type of the other operands.
         for item in items.iter().filter(|item| item.ty() != SqlType::Unknown) {
@@ -204,7 +225,7 @@ impl Analyzer<'_> {
                 .ok_or_else(|| no_operator("=", value.ty(), item.ty(), pos))?;
         }
         let others = value.ty();
-        let value = match items.iter().all(|it| it.ty() == SqlType::Bpchar) {
+        let value = match !self.keeps_padding && items.iter().all(|it| it.ty() == SqlType::Bpchar) {
             true => self.coerce_to_char(value, SqlType::Bpchar)?,
             false => value,
         };
@@ -216,6 +237,6 @@ impl Analyzer<'_> {
             .into_iter()
             .map(|item| self.coerce(item, to, CastContext::Assignment))
             .collect::<Result<_>>()?;
-        Ok(boolean(Raw::InList { expr: Box::new(expr), list, negated }))
+        Ok(Raw::InList { expr: Box::new(expr), list, negated })
     }
 }

@@ -137,6 +137,7 @@ impl Analyzer<'_> {
     ) -> Result<Raw> {
         let is_wildcard = |e: &ast::Expr| matches!(e, ast::Expr::Field { field, .. } if field.value == ALL_FIELDS);
         if let (ast::Expr::Row(left, _), ast::Expr::Row(right, _)) = (left, right)
+            && !self.keeps_padding
             && left.len() == right.len()
             && !left.iter().chain(right).any(is_wildcard)
         {

@@ -9,6 +9,7 @@ use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::Analyzer;
+use super::index::INDEX_EXPRESSION;
 use super::raw::lower;
 use super::scope::{Clause, Place, Scope, rename_scope, table_scope};
 use super::write::target;
@@ -153,7 +154,7 @@ impl Analyzer<'_> {
     fn conflict_key_part(&self, table: &Arc<TableDesc>, part: &ast::Expr) -> Result<Expr> {
         match part {
             ast::Expr::Column(name) => target(table, name.column()).map(Expr::Column),
-            _ => lower(self.index_expression(table, part, "index expression", false)?.expr),
+            _ => lower(self.index_expression(table, part, INDEX_EXPRESSION, false)?.expr),
         }
     }
 }

@@ -26,6 +26,10 @@ use super::raw::{Raw, Typed, lower};
 use super::scope::{Clause, stored_scope};
 use crate::physical::{IndexHint, IndexPlan, Scan};
 
+/// The two places of an expression in an index, as errors name them.
+pub(super) const INDEX_EXPRESSION: &str = "index expression";
+const INDEX_PREDICATE: &str = "index predicate";
+
 /// The accepted operator classes. None changes the index, because strings always compare by bytes.
 const OPERATOR_CLASSES: &[&str] = &[
     "bool_ops",
@@ -92,6 +96,7 @@ impl Analyzer<'_> {
         let info = AnalysisContext { env: &env, ..self.info };
         let mut analyzer = Analyzer::new(info, self.snapshot, Vec::new());
         (analyzer.home, analyzer.is_new_definition) = (Some(table.database), is_new);
+        analyzer.keeps_padding = matches!(place, INDEX_EXPRESSION | INDEX_PREDICATE);
         let mut typed = analyzer.expr(&mut stored_scope(table), e, Clause::Plain(place))?;
         analyzer.gate_syntax(|visitor| e.clone().visit(visitor))?;
         typed.expr.rewrite(&mut |part| {
@@ -159,7 +164,7 @@ impl Analyzer<'_> {
         e: &ast::Expr,
         is_new: bool,
     ) -> Result<Expr> {
-        let typed = self.index_expression(table, e, "index predicate", is_new)?;
+        let typed = self.index_expression(table, e, INDEX_PREDICATE, is_new)?;
         lower(self.boolean_argument(typed, e, "WHERE")?)
     }
 
@@ -176,7 +181,7 @@ impl Analyzer<'_> {
                 Arc::clone(shared.get_or_insert_with(|| Arc::new(RowPartitions::of(table))));
             let plan = |text: &String| {
                 lower(
-                    self.index_expression(table, &parse_stored(text)?, "index expression", false)?
+                    self.index_expression(table, &parse_stored(text)?, INDEX_EXPRESSION, false)?
                         .expr,
                 )
             };
@@ -273,7 +278,7 @@ impl Analyzer<'_> {
         table: &Arc<TableDesc>,
         part: &ast::IndexColumn,
     ) -> Result<IndexKeyPart> {
-        let typed = self.index_expression(table, &part.expr, "index expression", true)?;
+        let typed = self.index_expression(table, &part.expr, INDEX_EXPRESSION, true)?;
         let (ty, position) = (typed.ty(), part.expr.pos().0);
         check_key_type(ty).map_err(|error| error.with_position(position))?;
         let operator_class = part.operator_class.as_ref().map(|class| class.value.clone());
@@ -306,7 +311,7 @@ impl Analyzer<'_> {
     ) -> Result<()> {
         let ty = match &part.expression {
             Some(sql) => {
-                self.index_expression(table, &parse_stored(sql)?, "index expression", true)?.ty()
+                self.index_expression(table, &parse_stored(sql)?, INDEX_EXPRESSION, true)?.ty()
             }
             None => table.column_with_id(part.column).map_or(SqlType::Unknown, |it| it.spec.ty),
         };

@@ -181,6 +181,9 @@ pub(crate) struct Analyzer<'a> {
     bindings: Option<Box<Bindings>>,
     /// Whether the text is that of a new definition, which other nodes will analyze too.
     is_new_definition: bool,
+    /// Whether the text is that of an index. Its stored entries depend on its comparisons, so these
+    /// count the trailing spaces that they counted in 0.1-10.
+    keeps_padding: bool,
     /// The database of the table whose stored expression is being analyzed.
     home: Option<u64>,
 }
@@ -230,6 +233,7 @@ impl<'a> Analyzer<'a> {
             views: Expansion::default(),
             bindings: None,
             is_new_definition: false,
+            keeps_padding: false,
             home: None,
         }
     }

@@ -197,7 +197,7 @@ impl Analyzer<'_> {
                     SqlType::Unknown => left.ty(),
                     _ => return Err(not_array()),
                 };
-                let left = self.coerce_to_char(left, elem)?;
+                let left = if self.keeps_padding { left } else { self.coerce_to_char(left, elem)? };
                 let ty = op::comparison_type(left.ty(), elem).ok_or_else(|| {
                     SqlError::new(
                         SqlState::UNDEFINED_FUNCTION,
