@@ -1,7 +1,7 @@
 //! The state that the operators of a statement share: its transaction, its memory account and its
 //! caches.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crdb_keys::{Key, Span};
@@ -54,6 +54,8 @@ pub struct ExecCtx<'a> {
     scan_bytes: usize,
     /// The rows of materialized WITH queries, by number.
     pub(super) shared: HashMap<usize, Arc<StoredRows>>,
+    /// The plan nodes of the scans that have been recorded for the cache.
+    pub(super) recorded_scans: BTreeSet<usize>,
     /// The working table of each running recursive query, by number.
     pub(super) work_tables: HashMap<usize, Vec<Row>>,
     /// The batch size for lookups in the table that the statement writes.
@@ -108,6 +110,7 @@ impl<'a> ExecCtx<'a> {
             scans: HashMap::new(),
             scan_bytes: 0,
             shared: HashMap::new(),
+            recorded_scans: BTreeSet::new(),
             work_tables: HashMap::new(),
             lookups: LookupSizer::default(),
             inserts_unchecked: false,

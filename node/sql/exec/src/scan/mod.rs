@@ -81,6 +81,8 @@ struct Recording {
     key: ScanKey,
     rows: Vec<Row>,
     bytes: usize,
+    /// Whether the statement has not recorded this scan before.
+    is_first: bool,
 }
 
 enum State {
@@ -298,7 +300,8 @@ impl<'p> ScanOp<'p> {
                 return Ok(());
             }
             let bytes = spans.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum();
-            self.recording = Some(Box::new(Recording { key, rows: Vec::new(), bytes }));
+            let is_first = ctx.recorded_scans.insert(self.address());
+            self.recording = Some(Box::new(Recording { key, rows: Vec::new(), bytes, is_first }));
         } else if !self.reads_first_keys {
             let Some(unpushed) = self.start_pushed(ctx, spans) else { return Ok(()) };
             spans = unpushed;

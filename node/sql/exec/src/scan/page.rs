@@ -15,8 +15,10 @@ impl ScanOp<'_> {
     pub(super) fn page_rows(&self, ctx: &ExecCtx<'_>) -> u64 {
         let limits = ctx.limits;
         let least = match self.scan.lock {
-            // Only a complete scan is cached.
-            None if self.recording.is_some() && self.scan.is_full() => limits.scan_rows,
+            // Only a complete scan is cached. If one page did not complete it, none will.
+            None if self.recording.as_ref().is_some_and(|it| it.is_first) && self.scan.is_full() => {
+                limits.scan_rows
+            }
             None if self.scan.is_remote => limits.remote_scan_rows,
             _ => 1,
         };
