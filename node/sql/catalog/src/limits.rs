@@ -139,7 +139,8 @@ crdb_settings::limits! {
         pub lookup_keys: usize = 512, min 1;
         /// The maximum number of rows whose matches a lookup join reads together.
         pub lookup_join_rows: usize = 8192, min 1;
-        /// The number of keys that a lookup join reads at least before it becomes a hash join.
+        /// The number of keys that a lookup join, or of rows that an apply join, reads at least
+        /// before it becomes a hash join.
         pub lookup_join_keys_min: usize = 10_000, min 1;
         /// The smallest row limit of a scan request to another region under a LIMIT.
         pub remote_scan_rows: u64 = 500, min 1;

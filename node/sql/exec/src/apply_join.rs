@@ -1,14 +1,18 @@
-//! Apply joins, whose right side refers to the left row and runs again for each one.
+//! Apply joins, whose right side refers to the left row and runs again for each one. One that
+//! reads far more than was estimated becomes a hash join.
 
-use crdb_sql_plan::physical::{Join, JoinKind};
+use crdb_sql_plan::physical::{Join, JoinKind, SetKind};
 use crdb_value::{Result, Row};
 
 use super::ExecCtx;
 use super::apply::outer_row;
 use super::batch::OutputBatch;
+use super::blocking::BlockingOp;
+use super::join::JoinOp;
 use super::op::{BuildFn, NextBatch, Op, Operator};
 use super::peek::PeekableOp;
 use super::probe::{join_rows, pad_left, pass_limit_hint};
+use super::setop::set_operation;
 
 /// The operator for apply joins.
 pub(super) struct ApplyJoinOp<'p> {
@@ -18,6 +22,10 @@ pub(super) struct ApplyJoinOp<'p> {
     left: PeekableOp<'p>,
     build: BuildFn,
     running: Option<RightSide<'p>>,
+    /// The number of rows that the right side has read.
+    rows_read: u64,
+    /// The hash join that has taken over.
+    hash_join: Option<Op<'p>>,
 }
 
 /// The right side for one left row.
@@ -43,7 +51,21 @@ impl RightSide<'_> {
 
 impl<'p> ApplyJoinOp<'p> {
     pub(super) fn new(join: &'p Join, columns: &'p [usize], build: BuildFn) -> Self {
-        Self { join, columns, left: PeekableOp::new(build(&join.left)), build, running: None }
+        let left = PeekableOp::new(build(&join.left));
+        Self { join, columns, left, build, running: None, rows_read: 0, hash_join: None }
+    }
+
+    /// Hands the remaining left rows to a hash join, if the right side has read too many rows.
+    fn fall_back(&mut self) -> bool {
+        let fallback = self.join.fallback.as_ref().filter(|it| self.rows_read >= it.after as u64);
+        let Some(fallback) = fallback else { return false };
+        let rows = |rows| Op::new(BlockingOp::Rows(rows));
+        let first = rows(std::mem::take(&mut self.left.rows));
+        let rest = std::mem::replace(&mut self.left.input, rows(Vec::new().into_iter()));
+        let left = set_operation(SetKind::Union, true, first, rest);
+        let right = (self.build)(&fallback.right);
+        self.hash_join = Some(Op::new(JoinOp::of_inputs(self.join, left, right, self.build)));
+        true
     }
 
     /// Joins the next batch of the right side. Returns whether the left row is finished.
@@ -55,7 +77,10 @@ impl<'p> ApplyJoinOp<'p> {
     ) -> Result<bool> {
         let kind = self.join.kind;
         let wanted = if kind.tests_existence() { 1 } else { ctx.rows_wanted };
-        let Some(rows) = right.next(ctx, wanted).await? else {
+        let before = ctx.txn.rows_read;
+        let rows = right.next(ctx, wanted).await?;
+        self.rows_read += ctx.txn.rows_read - before;
+        let Some(rows) = rows else {
             if kind.keeps_left() && !right.has_matched {
                 out.push(pad_left(self.join, &right.left))?;
             }
@@ -81,11 +106,17 @@ impl<'p> ApplyJoinOp<'p> {
 impl Operator for ApplyJoinOp<'_> {
     fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
         Box::pin(async move {
+            if let Some(hash_join) = &mut self.hash_join {
+                return hash_join.next(ctx).await;
+            }
             let mut out = OutputBatch::new(ctx);
             while !out.is_full() {
                 let mut right = match self.running.take() {
                     Some(right) => right,
                     None => {
+                        if self.left.peek(ctx).await?.is_some() && self.fall_back() {
+                            return Ok(Some(out.rows));
+                        }
                         let Some(left) = self.left.next(ctx).await? else { break };
                         let (outer, op) =
                             (outer_row(&left, self.columns), (self.build)(&self.join.right));

@@ -72,13 +72,18 @@ impl<'p> JoinOp<'p> {
                 .and_then(|scan| KeyLookup::new(scan, join.keys.iter().map(|(_, r)| r)))
                 .map(Lookup::Spans),
         };
+        Self { lookup, ..Self::of_inputs(join, build(&join.left), right, build) }
+    }
+
+    /// Creates a hash join of inputs that stand for those of `join`.
+    pub(super) fn of_inputs(join: &'p Join, left: Op<'p>, right: Op<'p>, build: BuildFn) -> Self {
         Self {
             join,
-            left: build(&join.left),
+            left,
             right,
             build,
             built: None,
-            lookup,
+            lookup: None,
             unread: Vec::new().into_iter(),
             looked_up: 0,
             keys_read: 0,
@@ -250,7 +255,7 @@ impl<'p> JoinOp<'p> {
     /// Turns a lookup join into a hash join between two batches, if it has read too many keys.
     async fn fall_back(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let is_between = self.lookup.is_some() && self.pending.len() == 0 && self.spilled.is_none();
-        let fallback = self.join.fallback.as_ref().filter(|it| self.keys_read >= it.after_keys);
+        let fallback = self.join.fallback.as_ref().filter(|it| self.keys_read >= it.after);
         let Some(fallback) = fallback.filter(|_| is_between && !self.left_done) else {
             return Ok(());
         };

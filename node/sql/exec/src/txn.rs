@@ -31,6 +31,8 @@ pub struct StatementTxn<'a> {
     pub(super) duplicate: Option<Key>,
     /// The reads that the profile has not counted yet, if there is one.
     pub(super) work: Option<Work>,
+    /// The number of rows that the statement has read.
+    pub(super) rows_read: u64,
     lock_timeout: Duration,
 }
 
@@ -76,6 +78,7 @@ impl<'a> StatementTxn<'a> {
             is_nested: false,
             duplicate: None,
             work: None,
+            rows_read: 0,
             lock_timeout,
         }
     }
@@ -90,6 +93,7 @@ impl<'a> StatementTxn<'a> {
             is_nested: false,
             duplicate: None,
             work: None,
+            rows_read: 0,
             lock_timeout,
         }
     }
@@ -129,16 +133,18 @@ impl<'a> StatementTxn<'a> {
     }
 
     fn count(&mut self, responses: Vec<Response>) -> Reply {
+        let rows = responses.iter().map(|it| match &it.kind {
+            Some(response::Kind::Get(get)) => u64::from(get.value.is_some()),
+            Some(response::Kind::Scan(scan)) => scan
+                .program
+                .as_ref()
+                .map_or(scan.count.max(scan.rows.len() as u64), |it| it.rows_read),
+            _ => 0,
+        });
+        let rows_read = rows.sum();
+        self.rows_read += rows_read;
         if let Some(work) = &mut self.work {
-            let rows = responses.iter().map(|it| match &it.kind {
-                Some(response::Kind::Get(get)) => u64::from(get.value.is_some()),
-                Some(response::Kind::Scan(scan)) => scan
-                    .program
-                    .as_ref()
-                    .map_or(scan.count.max(scan.rows.len() as u64), |it| it.rows_read),
-                _ => 0,
-            });
-            work.add(Work { rows_read: rows.sum(), round_trips: 1, spilled_bytes: 0 });
+            work.add(Work { rows_read, round_trips: 1, spilled_bytes: 0 });
         }
         Reply { responses }
     }

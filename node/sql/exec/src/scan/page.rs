@@ -16,7 +16,9 @@ impl ScanOp<'_> {
         let limits = ctx.limits;
         let least = match self.scan.lock {
             // Only a complete scan is cached. If one page did not complete it, none will.
-            None if self.recording.as_ref().is_some_and(|it| it.is_first) && self.scan.is_full() => {
+            None if self.recording.as_ref().is_some_and(|it| it.is_first)
+                && self.scan.is_full() =>
+            {
                 limits.scan_rows
             }
             None if self.scan.is_remote => limits.remote_scan_rows,

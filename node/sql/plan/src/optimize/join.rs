@@ -135,6 +135,12 @@ impl Search<'_, '_, '_> {
         let (pushed, source) =
             variant.map_or((&[][..], None), |it| (it.conditions.as_slice(), Some(&it.source)));
         let (is_by_row, mut looked_up) = (matches!(source, Some(MatchSource::Row(_))), Vec::new());
+        let has_keys = self.graph.listed(&step.on).any(|it| it.key_for(next).is_some());
+        if let Some(source) = source.filter(|_| has_keys && !pushed.is_empty()) {
+            parts.fallback = self.fallback(next, &parts.right, source);
+        }
+        // The right side of an apply join tests the conditions, but its fallback needs them too.
+        let is_by_row = is_by_row && parts.fallback.is_none();
         for (at, condition) in step.on.iter().zip(self.graph.listed(&step.on)) {
             match condition
                 .key_for(next)
@@ -153,9 +159,6 @@ impl Search<'_, '_, '_> {
             Some(MatchSource::Row(row)) => JoinStrategy::Apply(positions(&parts.left.layout, row)?),
             None => parts.merge_keys().map_or(JoinStrategy::Hash, JoinStrategy::Merge),
         };
-        if matches!(parts.strategy, JoinStrategy::Lookup { .. }) {
-            parts.fallback = self.fallback(next, &parts.right);
-        }
         if matches!((method, &parts.strategy), (Method::HashSwapped, JoinStrategy::Hash)) {
             parts.swap();
         }
@@ -169,15 +172,23 @@ impl Search<'_, '_, '_> {
     }
 
     /// Returns the alternative to looking up the rows of an input by `lookup`, if it has one.
-    fn fallback(&self, next: usize, lookup: &Planned) -> Option<HashFallback> {
+    fn fallback(
+        &self,
+        next: usize,
+        lookup: &Planned,
+        source: &MatchSource,
+    ) -> Option<HashFallback> {
         let node = self.graph.inputs.get(next)?.node;
         let whole = self.whole.get(next)?.as_ref()?;
         let work = |it: &Planned| it.cost.work + it.rows * BUFFER;
+        let after = match source {
+            MatchSource::Batch(_) => FALLBACK_SHARE * work(whole) / work(lookup),
+            MatchSource::Row(_) => whole.cost.work,
+        };
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
-        let keys = (FALLBACK_SHARE * work(whole) / work(lookup)) as usize;
-        let after_keys = keys.max(self.optimizer.settings.limits.lookup_join_keys_min);
+        let after = (after as usize).max(self.optimizer.settings.limits.lookup_join_keys_min);
         let whole = (node.has_statistics() && !node.has_locks()).then(|| whole.clone())?;
-        Some(HashFallback { after_keys, right: whole.select(&lookup.layout).ok()?.plan })
+        Some(HashFallback { after, right: whole.select(&lookup.layout).ok()?.plan })
     }
 
     /// Binds the expressions of a join to positions. `written` is its logical form, if any.

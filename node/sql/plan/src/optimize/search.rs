@@ -320,6 +320,10 @@ impl Search<'_, '_, '_> {
         let is_key =
             |it: &usize| self.graph.conditions.get(*it).is_some_and(|it| it.key_for(at).is_some());
         let keys: Vec<usize> = step.on.iter().copied().filter(is_key).collect();
+        // A value of a wider type gives a range of such a column, and not a key.
+        let is_widened = self.graph.listed(&keys).filter_map(|it| it.key_for(at)).any(|key| {
+            matches!(key.right.0, Expr::Cast { from: SqlType::Date | SqlType::Timestamp, .. })
+        });
         // Each entry has its conditions, and whether it is planned for batches of keys.
         let mut wanted = Vec::new();
         if input.join.is_some_and(|it| it.is_lateral) {
@@ -328,18 +332,25 @@ impl Search<'_, '_, '_> {
             wanted.extend((!keys.is_empty()).then(|| (keys.clone(), true)));
             let single = keys.iter().filter(|_| keys.len() > 1).take(SINGLE_KEYS_TRIED);
             wanted.extend(single.map(|key| (vec![*key], true)));
-            // A value of a wider type gives a range of such a column, and not a key.
-            let is_widened = self.graph.listed(&keys).filter_map(|it| it.key_for(at)).any(|key| {
-                matches!(key.right.0, Expr::Cast { from: SqlType::Date | SqlType::Timestamp, .. })
-            });
             let is_by_row = is_widened
                 || keys.len() < step.on.len()
                 || input.kind().tests_existence() && !keys.is_empty();
             let has_subqueries = input.join.is_some_and(|it| it.subquery_filter.is_some());
             wanted.extend((is_by_row && !has_subqueries).then(|| (step.on.clone(), false)));
         }
-        let mut found = Vec::new();
+        let mut found = Vec::<usize>::new();
+        // Without statistics a range may be the whole table, and no hash join would take over.
+        let is_range_safe = keys.is_empty()
+            || input.node.has_statistics()
+            || input.join.is_some_and(|it| it.is_decorrelated || it.is_lateral)
+            || is_widened;
         for (conditions, is_batched) in wanted {
+            let has_lookup = || {
+                found.iter().any(|it| self.variants.get(*it).is_some_and(|it| it.planned.is_some()))
+            };
+            if !is_batched && !is_range_safe && !has_lookup() {
+                continue;
+            }
             let is_same = |it: &Variant| {
                 it.input == at
                     && it.conditions == conditions
@@ -433,18 +444,24 @@ impl Search<'_, '_, '_> {
         let is_lateral = conditions.is_empty();
         let node = if is_lateral { Some(input.node.clone()) } else { self.restricted(at, exprs) };
         let stops = !is_lateral && input.kind().tests_existence();
+        let has_keys = self.graph.listed(&conditions).any(|it| it.key_for(at).is_some());
         let (goal, one) = (Goal::all(&self.needed), Expr::Const(Datum::Int(1)));
-        let planned = self.optimizer.for_each_row(row.clone(), |optimizer| {
-            node.map(|it| {
-                if stops {
-                    optimizer.limit(&it, [Some(&one), None], goal)
-                } else {
-                    optimizer.plan(&it, goal)
-                }
+        let mut plan = |stops| {
+            self.optimizer.for_each_row(row.clone(), |optimizer| {
+                let plan = |it| match stops {
+                    true => optimizer.limit(it, [Some(&one), None], goal),
+                    false => optimizer.plan(it, goal),
+                };
+                node.as_ref().map(plan).transpose()
             })
-        });
-        let planned = planned.transpose()?;
-        let planned = if is_lateral { planned } else { self.if_narrower(at, planned) };
+        };
+        let planned = plan(stops)?;
+        // Stopping at the first match helps no row that has none. Without an index, a hash join is
+        // the only plan that is not quadratic.
+        let unmatched = (stops && has_keys).then(|| plan(false)).transpose()?;
+        let has_index = unmatched.is_none_or(|it| self.if_narrower(at, it).is_some());
+        let planned =
+            if is_lateral { planned } else { self.if_narrower(at, planned.filter(|_| has_index)) };
         Ok(Variant { input: at, conditions, source: MatchSource::Row(row), planned })
     }
 }

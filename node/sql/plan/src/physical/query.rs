@@ -95,11 +95,12 @@ pub struct Join {
     pub output: Vec<usize>,
 }
 
-/// The hash join that a lookup join becomes if it has far more keys than were estimated.
+/// The hash join that a lookup or apply join becomes if it reads far more than was estimated.
 #[derive(Clone, Debug)]
 pub struct HashFallback {
-    /// The number of keys after which it takes over.
-    pub after_keys: usize,
+    /// The number of keys that are looked up, or of rows that an apply join reads, before it takes
+    /// over.
+    pub after: usize,
     /// All rows of the right side, with the same columns.
     pub right: Plan,
 }
@@ -115,6 +116,7 @@ pub enum JoinStrategy {
     /// with these indexes in `slot`.
     Lookup { slot: usize, keys: Vec<usize> },
     /// Runs the right side for each left row, with these columns of it as the nearest outer row.
+    /// Only its fallback uses the join's `keys`.
     Apply(Vec<usize>),
 }
 

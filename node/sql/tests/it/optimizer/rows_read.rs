@@ -366,3 +366,47 @@ fn the_keys_of_a_join_share_their_round_trips() {
         assert_eq!(total(&plan, "round trips"), round_trips, "{plan:#?}");
     }
 }
+
+/// Joins whose outer rows are far more than estimated, or lack the matches that would end a scan.
+const MISESTIMATED: &[(&str, &str)] = &[
+    ("SELECT count(*) FROM f WHERE x = 1 AND y = 1 AND z = 1 AND k IN (SELECT k + 0 FROM b)", "25"),
+    ("SELECT id FROM f WHERE lower(e) IN (SELECT lower(e) FROM b) ORDER BY id DESC LIMIT 1", "500"),
+    (
+        "SELECT f.id FROM f JOIN b ON b.id < f.id + 10000 AND b.k = f.k ORDER BY f.id DESC LIMIT 1",
+        "500",
+    ),
+    (
+        "SELECT count(*) FROM f JOIN b ON b.id BETWEEN 0 AND f.id + 10000 AND b.k = f.k
+         WHERE x = 1 AND y = 1 AND z = 1",
+        "25",
+    ),
+    (
+        "SELECT count(*), count(b.id) FROM f LEFT JOIN b ON b.id < f.id + 10000 AND b.k = f.k
+         WHERE x = 1 AND y = 1 AND z = 1",
+        "200 25",
+    ),
+    ("SELECT count(*) FROM f WHERE id < 300 AND EXISTS (SELECT FROM b WHERE b.k <> f.k)", "299"),
+];
+
+#[test]
+fn a_wrong_estimate_makes_no_equality_join_quadratic() {
+    let limits = Limits { lookup_join_keys_min: 1, scan_rows: 500, ..Limits::default() };
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |it| it).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE b (id int PRIMARY KEY, k int, e text);
+         CREATE TABLE f (id int PRIMARY KEY, k int, x int, y int, z int, e text);
+         INSERT INTO b SELECT n, n, 'u' || n FROM generate_series(1, 2000) n;
+         INSERT INTO f SELECT n, n + 1500, n % 20, n % 20, n % 20, 'U' || n + 1500
+         FROM generate_series(1, 4000) n",
+    ));
+    for statistics in ["SELECT 1", "ANALYZE b; ANALYZE f"] {
+        block_on(rows(&mut session, statistics));
+        for (query, expected) in MISESTIMATED {
+            assert_eq!(block_on(rows(&mut session, query)), [*expected], "{query}");
+            let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+            assert!(total(&plan, "rows read") <= 15_000, "{statistics}: {query}: {plan:#?}");
+        }
+    }
+}
