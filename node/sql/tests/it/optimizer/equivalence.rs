@@ -4,13 +4,17 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 use crdb_sql::{Limits, Session};
+use futures::FutureExt as _;
 
 use super::generator::Generator;
-use crate::harness::{Cluster, block_on, row_texts, rows, run};
+use crate::harness::{Cluster, block_on, poll_for, row_texts, rows, run};
 
 const QUERIES_PER_SCHEMA: usize = 50;
+/// The time after which a query as written is given up. Few have so many intermediate rows.
+const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// The line that `psql` prints after each result.
 const END: &str = "end of result";
 
@@ -24,9 +28,20 @@ fn normalized(mut rows: Rows, is_ordered: bool) -> Rows {
     rows
 }
 
-fn result(session: &mut Session, (query, is_ordered): &(String, bool)) -> Result<Rows, String> {
-    let result = block_on(run(session, query)).map_err(|error| format!("{error:?}"))?;
+async fn result(
+    session: &mut Session,
+    (query, is_ordered): &(String, bool),
+) -> Result<Rows, String> {
+    let result = run(session, query).await.map_err(|error| format!("{error:?}"))?;
     Ok(normalized(row_texts(session, &result), *is_ordered))
+}
+
+/// Runs a future, or returns `None` at the time limit.
+#[expect(clippy::disallowed_methods, reason = "the time decides only whether a query is compared")]
+fn within_time_limit<T>(future: impl Future<Output = T> + Send) -> Option<T> {
+    let (mut future, began) = (future.boxed(), Instant::now());
+    let polls = std::iter::repeat_with(|| poll_for(&mut future, 10));
+    polls.take_while(|it| it.is_some() || began.elapsed() < TIME_LIMIT).flatten().next()
 }
 
 /// A temporary PostgreSQL server, which stops when its standard input is closed.
@@ -79,7 +94,8 @@ fn postgres_results(
     )
 }
 
-fn check(seed: u64, postgres: Option<&Postgres>) {
+/// Checks the queries of one schema, and returns the number that were compared.
+fn check(seed: u64, postgres: Option<&Postgres>) -> usize {
     let mut generator = Generator::new(seed);
     let spill_bytes = 1 << (seed % 32);
     let cluster = Cluster::with_changed_limits(1, seed, |limits| Limits { spill_bytes, ..limits });
@@ -95,11 +111,17 @@ fn check(seed: u64, postgres: Option<&Postgres>) {
     }
     block_on(rows(&mut off, &format!("{settings}; SET enable_optimizer = off")));
     let queries: Vec<_> = (0..QUERIES_PER_SCHEMA).map(|_| generator.query()).collect();
-    let mut postgres =
-        postgres.and_then(|it| postgres_results(it, &common, &queries)).map(Vec::into_iter);
+    let mut postgres = match postgres.map(|it| postgres_results(it, &common, &queries)) {
+        Some(None) => return 0,
+        results => results.flatten().map(Vec::into_iter),
+    };
     let lock = generator.pick(&["FOR UPDATE", "FOR SHARE NOWAIT", "FOR SHARE SKIP LOCKED"]);
-    for query in &queries {
-        let (optimized, as_written) = (result(&mut on, query), result(&mut off, query));
+    for (compared, query) in queries.iter().enumerate() {
+        let Some(as_written) = within_time_limit(result(&mut off, query)) else {
+            println!("given up with CRDB_SEED={seed}: {}", query.0);
+            return compared;
+        };
+        let optimized = block_on(result(&mut on, query));
         let expected =
             postgres.as_mut().map_or_else(|| as_written.clone(), |it| Ok(it.next().unwrap()));
         if optimized.is_err() || optimized != expected || as_written != expected {
@@ -109,18 +131,21 @@ fn check(seed: u64, postgres: Option<&Postgres>) {
             optimized.unwrap();
         }
         let locking = (format!("{} {lock}", query.0), query.1);
-        let locked = result(&mut on, &locking);
+        let locked = block_on(result(&mut on, &locking));
         if locked != expected && !locked.as_ref().is_err_and(|it| it.contains("not allowed")) {
             println!("CRDB_SEED={seed}\n{settings};\n{};\n{};", schema.join(";\n"), locking.0);
             assert_eq!(locked, expected, "with locks");
         }
     }
+    queries.len()
 }
 
 fn check_queries(count: usize, postgres: Option<&Postgres>) {
-    let seed = crdb_testkit::seed();
-    (0..count.div_ceil(QUERIES_PER_SCHEMA) as u64)
-        .for_each(|nth| check(seed.wrapping_add(nth), postgres));
+    let (mut seed, mut compared) = (crdb_testkit::seed(), 0);
+    while compared < count {
+        compared += check(seed, postgres);
+        seed = seed.wrapping_add(1);
+    }
 }
 
 #[test]
