@@ -21,6 +21,8 @@ const QUERIES: &[&str] = &[
     "SELECT ((SELECT 1) UNION SELECT 1)",
     "SELECT ((SELECT 1) LIMIT 1)",
     "SELECT (VALUES (1))",
+    "SELECT current_role",
+    "SELECT (k, f) IS DISTINCT FROM (NULL, NULL) FROM t",
     "SELECT k = ANY ((SELECT 1) UNION SELECT 2) FROM t",
     "SELECT k IN ((SELECT 1) + 1, 3) FROM t",
     "SELECT (t.*)::text FROM t",
@@ -38,6 +40,8 @@ const QUERIES: &[&str] = &[
 const CHANGES: &[&str] = &[
     "CREATE TABLE u (f float8 DEFAULT float8(1))",
     "CREATE TABLE v (j jsonb, a jsonb AS (j['a']) STORED)",
+    "CREATE TABLE w (who text DEFAULT current_user())",
+    "CREATE TABLE x (a int4, b int4, CHECK ((a, b) IS DISTINCT FROM (0, 0)))",
     "ALTER TABLE t ADD CHECK (round(f, 1) > 0)",
     "ALTER TABLE t ALTER at SET DEFAULT '2020-01-01 10:00 PST'",
     "ALTER TABLE t ALTER f TYPE float8 USING round(f, 1)",
@@ -67,6 +71,7 @@ fn new_syntax_is_stored_only_after_the_finalization() {
         &mut session,
         "CREATE VIEW old AS SELECT round(1.25, 1), 'PST', * FROM crdb_internal.jobs",
     );
+    must(&mut session, "CREATE VIEW same AS SELECT user, (k, j) IS DISTINCT FROM (k, j) FROM t");
     assert_eq!(code(&mut session, "SELECT notices FROM old"), "42703");
     set_version(Version::V0_2);
     for sql in &gated {

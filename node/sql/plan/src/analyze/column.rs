@@ -225,6 +225,7 @@ fn check_default(
 ) -> Result<Vec<u64>> {
     let mut analyzer = Analyzer::new(info, snapshot, Vec::new());
     analyzer.is_new_definition = true;
+    analyzer.gate_syntax(|visitor| e.clone().visit(visitor))?;
     let typed = analyzer
         .expr(&mut Scope::default(), e, Clause::Plain("DEFAULT expressions"))
         .map_err(|error| match error.code {

@@ -136,11 +136,13 @@ impl Analyzer<'_> {
         clause: Clause,
     ) -> Result<Raw> {
         let is_wildcard = |e: &ast::Expr| matches!(e, ast::Expr::Field { field, .. } if field.value == ALL_FIELDS);
-        if let (ast::Expr::Row(left, _), ast::Expr::Row(right, _)) = (left, right)
+        let rows = (left, right);
+        if let (ast::Expr::Row(left, _), ast::Expr::Row(right, _)) = rows
             && !self.keeps_padding
             && left.len() == right.len()
             && !left.iter().chain(right).any(is_wildcard)
         {
+            self.gate_distinct_rows(scope, rows, clause)?;
             // Unlike a chain of ORs, a CASE does not get deeper with the width of the rows.
             let (mut branches, result) = (Vec::new(), |it| Raw::Const(Datum::Bool(it)));
             for pair in left.iter().zip(right) {

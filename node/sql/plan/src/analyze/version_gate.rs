@@ -12,7 +12,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::raw::{Raw, Typed};
-use super::scope::{Scope, ScopeColumn};
+use super::scope::{Clause, Scope, ScopeColumn};
 
 /// The functions that 0.2 adds.
 const FUNCTIONS: &[&str] = &["pg_cancel_backend", "pg_terminate_backend", "row_security_active"];
@@ -59,6 +59,17 @@ impl Visitor for NewSyntax {
                 let first = first.unwrap_or_default();
                 let is_found = begins(first, &["(SELECT ", "(WITH "]);
                 return self.note(is_found, "a list that begins with a subquery");
+            }
+            ast::Expr::Function(call) if call.name.parts.len() == 1 => {
+                let is_found = match call.name.last().value.as_str() {
+                    "current_role" => true,
+                    "current_catalog" | "current_user" | "session_user" | "user" => !call.bare,
+                    _ => false,
+                };
+                return self.note(
+                    is_found && !call.name.last().quoted,
+                    "this name of the user or database",
+                );
             }
             ast::Expr::Cast { expr, .. } => {
                 let is_found = matches!(&**expr, ast::Expr::Field { field, .. } if field.value == ast::ALL_FIELDS);
@@ -178,6 +189,19 @@ impl Analyzer<'_> {
             });
         }
         if has_subquery { self.gate("a subquery in the ORDER BY of DISTINCT") } else { Ok(()) }
+    }
+
+    /// Gates IS DISTINCT FROM on row constructors, unless they can also be compared as records.
+    pub(super) fn gate_distinct_rows(
+        &mut self,
+        scope: &mut Scope,
+        (left, right): (&ast::Expr, &ast::Expr),
+        clause: Clause,
+    ) -> Result<()> {
+        let Err(error) = self.gate("rows whose fields differ in type") else { return Ok(()) };
+        let (left, right) = (self.expr(scope, left, clause)?, self.expr(scope, right, clause)?);
+        let compared = self.coerce_for_comparison(left, right, "=", ast::Pos::UNKNOWN);
+        compared.map(drop).or(Err(error))
     }
 
     /// Gates a whole row with two columns of one name.
