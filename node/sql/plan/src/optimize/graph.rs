@@ -35,6 +35,8 @@ pub(super) struct Input<'n> {
     /// The columns of other inputs that a lateral input reads.
     pub(super) lateral_columns: Vec<ColumnId>,
     pub(super) rows: f64,
+    /// Whether it certainly has at most one row.
+    is_single: bool,
 }
 
 impl Input<'_> {
@@ -156,6 +158,7 @@ impl<'n> Graph<'n> {
             columns,
             lateral_columns: Vec::new(),
             rows: 1.0,
+            is_single: node.is_unique_on(ColumnSet::default()),
         });
     }
 
@@ -343,6 +346,23 @@ impl<'n> Graph<'n> {
             }
         }
         step
+    }
+
+    /// Returns the inputs that would form a cross product with the `joined` ones, while a condition
+    /// connects another. Such a plan is quadratic if two estimates are too low.
+    pub(super) fn needless_products(&self, first: usize, joined: Inputs) -> Inputs {
+        let inputs = || self.inputs.iter().enumerate();
+        if inputs().all(|(at, it)| joined & 1 << at == 0 || it.is_single) {
+            return 0;
+        }
+        let (mut products, mut is_connected) = (0, false);
+        for (at, input) in inputs().filter(|(at, it)| joined & 1 << at == 0 && it.join.is_none()) {
+            match self.step(first, joined, at).on.is_empty() {
+                true => products |= Inputs::from(!input.is_single) << at,
+                false => is_connected |= input.requires & !joined == 0,
+            }
+        }
+        if is_connected { products } else { 0 }
     }
 
     pub(super) fn listed<'g>(

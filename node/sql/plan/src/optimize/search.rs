@@ -238,7 +238,9 @@ impl Search<'_, '_, '_> {
             let mut best: BTreeMap<Inputs, Path> = BTreeMap::new();
             for path in &paths {
                 self.optimizer.settings.interrupt.check()?;
-                for next in 0..count {
+                let first = self.starts.get(path.start).map_or(0, |it| it.input);
+                let needless = self.graph.needless_products(first, path.joined);
+                for next in (0..count).filter(|next| needless & 1 << next == 0) {
                     let Some(longer) = self.extend(path, next, may_swap)? else { continue };
                     if best
                         .get(&longer.joined)

@@ -389,6 +389,22 @@ const MISESTIMATED: &[(&str, &str)] = &[
 ];
 
 #[test]
+fn tables_that_only_seem_small_form_no_cross_product() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, SCHEMA));
+    for condition in ["o.created > '2030-01-01' AND p.id > 9999", "o.shipped = 1 AND p.name = 'q'"]
+    {
+        let query = format!(
+            "EXPLAIN SELECT 1 FROM orders o, products p, items i
+             WHERE i.order_id = o.id AND i.product = p.id AND {condition}"
+        );
+        let plan = block_on(rows(&mut session, &query));
+        assert!(!plan.iter().any(|it| it.ends_with("cross join")), "{plan:#?}");
+    }
+}
+
+#[test]
 fn a_wrong_estimate_makes_no_equality_join_quadratic() {
     let limits = Limits { lookup_join_keys_min: 1, scan_rows: 500, ..Limits::default() };
     let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |it| it).upgraded();
