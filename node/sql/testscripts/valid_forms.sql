@@ -51,3 +51,9 @@ SELECT DISTINCT k * 0 + (SELECT 1) FROM t ORDER BY k * 0 + (SELECT 1)
 -- FILTER guards a correlated subquery in the argument.
 
 SELECT sum((SELECT 2 / (t.k - 1) FROM t u WHERE u.k = t.k)) FILTER (WHERE k > 1) FROM t
+
+-- A condition on an aggregate or a window guards a later one on its keys.
+
+SELECT k FROM t GROUP BY k HAVING max(v) > 1 AND 2 / (k - 1) > 1
+
+SELECT k FROM (SELECT k, max(v) OVER (PARTITION BY k) AS m FROM t) x WHERE m > 1 AND 2 / (k - 1) > 1

@@ -99,7 +99,9 @@ impl Pushdown {
                 };
                 let (mut below, mut stuck) = (Vec::new(), Vec::new());
                 for condition in conditions {
-                    match through(op, &condition).filter(|it| inner.allows(it)) {
+                    // One that may fail must not overtake an earlier one that may guard it.
+                    let is_guarded = !stuck.is_empty() && may_fail(&condition);
+                    match through(op, &condition).filter(|it| inner.allows(it) && !is_guarded) {
                         Some(condition) => below.push(condition),
                         None => stuck.push(condition),
                     }
