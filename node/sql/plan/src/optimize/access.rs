@@ -28,6 +28,9 @@ const UNIONS_TRIED: usize = 16;
 const UNION_DEPTH: usize = 3;
 /// The rows that a smaller table is costed with. It may have grown many times since its ANALYZE.
 const SMALL_TABLE_ROWS: f64 = 100.0;
+/// The factor on the rows that an index reads of such a table, by its constraint or its order. The
+/// values of so few rows say little about later ones, and an index costs little if they stay few.
+const SMALL_TABLE_SHARE: f64 = 0.05;
 /// The assumed share of rows in a partial index, at most.
 const PARTIAL_SHARE: f64 = 0.1;
 
@@ -190,6 +193,8 @@ impl Selection<'_> {
         let share: f64 = self.share(
             narrowing.filter(|(it, _)| !matches!(it, Expr::InSlot { .. })).map(|(it, _)| it),
         );
+        let is_small = table_rows(&scan.table) < SMALL_TABLE_ROWS && !scan.constraint.is_full();
+        let share = if is_small { share * SMALL_TABLE_SHARE } else { share };
         // A point lookup reads no further key, whatever the statistics say.
         let entries = if scan.constraint.is_point_lookup(space) {
             keys
@@ -362,10 +367,13 @@ impl Optimizer<'_> {
             |it| matches!(it, Expr::InSlot { slot, .. } if *slot >= self.estimator.first_key_slot),
         );
         let lock = if base.lock.is_some() && !is_looked_up { LOCK } else { 0.0 };
+        let is_small = table_rows(&base.table) < SMALL_TABLE_ROWS;
         let costed = candidates.into_iter().map(|it| {
             let sorted = it.order.sorted_prefix(&order);
             let fraction = goal.fraction_for(sorted);
-            let (work, round_trips) = it.work(fraction);
+            let may_stop = is_small && sorted > 0;
+            let (work, round_trips) =
+                it.work(if may_stop { fraction.min(SMALL_TABLE_SHARE) } else { fraction });
             let work = work + rows * fraction * lock;
             // The region does not count here: a scan must not read more rows, in more regions, to
             // save the second round trip of an index join.

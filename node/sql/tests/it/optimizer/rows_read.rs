@@ -426,3 +426,30 @@ fn a_wrong_estimate_makes_no_equality_join_quadratic() {
         }
     }
 }
+
+#[test]
+fn a_table_that_has_grown_from_one_row_keeps_its_indexes() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE t (id int PRIMARY KEY, k int, v int, INDEX (k));
+         CREATE TABLE plain (id int PRIMARY KEY);
+         INSERT INTO t VALUES (0, 0, 0); INSERT INTO plain VALUES (0); ANALYZE t; ANALYZE plain;
+         INSERT INTO t SELECT n, n, n FROM generate_series(1, 999) n;
+         INSERT INTO plain SELECT generate_series(1, 999)",
+    ));
+    for query in [
+        "SELECT max(id) FROM t",
+        "SELECT * FROM t WHERE k = 5",
+        "SELECT * FROM t WHERE k IN (1, 2, 3)",
+        "SELECT * FROM t ORDER BY k LIMIT 3",
+        "SELECT (SELECT min(id) FROM plain p WHERE p.id > t.id) FROM t WHERE id < 5",
+    ] {
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        assert!(total(&plan, "rows read") <= 20, "{query}: {plan:#?}");
+    }
+    block_on(cluster.nodes[0].schema.refresh_statistics()).unwrap();
+    let plan = block_on(rows(&mut session, "EXPLAIN SELECT * FROM plain"));
+    assert!(plan.iter().any(|it| it.ends_with("estimated row count: 1000")), "{plan:#?}");
+}
