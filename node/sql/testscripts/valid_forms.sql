@@ -57,3 +57,11 @@ SELECT sum((SELECT 2 / (t.k - 1) FROM t u WHERE u.k = t.k)) FILTER (WHERE k > 1)
 SELECT k FROM t GROUP BY k HAVING max(v) > 1 AND 2 / (k - 1) > 1
 
 SELECT k FROM (SELECT k, max(v) OVER (PARTITION BY k) AS m FROM t) x WHERE m > 1 AND 2 / (k - 1) > 1
+
+-- OF locks a whole item, or fails.
+
+SELECT k FROM (SELECT k FROM t) t WHERE k = (SELECT 1 FROM t LIMIT 1) FOR UPDATE OF t
+
+SELECT a.k FROM t a JOIN (SELECT k FROM t) b USING (k) WHERE k = 1 FOR UPDATE OF a
+
+SELECT k FROM (SELECT k FROM t a JOIN t b USING (k)) b FOR UPDATE OF b

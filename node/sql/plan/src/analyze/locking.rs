@@ -59,6 +59,16 @@ impl Analyzer<'_> {
             }
         }
         marked.error.map_or(Ok(()), Err)?;
+        // A view or subquery may have the name of only one of its tables.
+        if let Some(clause) = query.locking.first()
+            && !self.locked.is_all()
+            && has_missed_scan(plan)
+        {
+            let what = "OF and the name of a view or subquery that reads other tables";
+            return Err(
+                not_allowed_error(clause, what).with_hint("Lock its tables by their names.")
+            );
+        }
         let locking = Locking { scans: marked.scans, has_limit: query.limit.is_some() };
         plan.update(|plan| plan.then(Op::Lock(locking)));
         Ok(marked.unchecked)
@@ -124,6 +134,16 @@ impl Analyzer<'_> {
             }
         })
     }
+}
+
+/// Whether a scan within an item that a locking clause names has got no lock.
+fn has_missed_scan(node: &Node) -> bool {
+    crdb_value::stack::maybe_grow(|| match node {
+        Node::Scan(scan) => scan.is_lockable && scan.source.lock.is_none(),
+        Node::Unary(_, input) => has_missed_scan(input),
+        Node::Join(join) => has_missed_scan(&join.left) || has_missed_scan(&join.right),
+        _ => false,
+    })
 }
 
 /// Rejects locking in a query whose output rows do not correspond to table rows.
