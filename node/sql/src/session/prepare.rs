@@ -24,6 +24,9 @@ use crate::tables::show::show_columns;
 
 /// The version of a plan that does not depend on the catalog.
 const ANY_VERSION: u64 = 0;
+/// The most bytes of constants that a cached plan has for each byte of its text. More would evict
+/// plans that took longer to make.
+const CONSTANT_BYTES_PER_TEXT_BYTE: usize = 256;
 /// The routine name by which drivers recognize that they have to prepare a statement again.
 const REVALIDATE: &str = "RevalidateCachedQuery";
 
@@ -356,6 +359,9 @@ impl Session {
         }
         let plan = prepared.plan();
         if plan.version & PRIVATE_VERSION != 0 {
+            return;
+        }
+        if plan.tables.folded_bytes > text.len() * CONSTANT_BYTES_PER_TEXT_BYTE {
             return;
         }
         // A cache hit would skip the wait of `prepare_described`.

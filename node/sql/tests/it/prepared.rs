@@ -166,7 +166,7 @@ fn a_plan_with_a_large_constant_is_not_cached() {
     let cluster = Cluster::new(1);
     let mut session = cluster.session(0);
     for (sql, is_cached) in
-        [("SELECT repeat('x', 1000)", true), ("SELECT repeat('x', 10000000)", false)]
+        [("SELECT repeat('x', 1000)", true), ("SELECT repeat('x', 100000)", false)]
     {
         let prepared = Arc::new(block_on(session.prepare(&parsed(sql), &[])).unwrap());
         session.cache(sql, &[], &prepared);

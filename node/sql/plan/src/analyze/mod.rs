@@ -274,8 +274,8 @@ pub fn analyze(
         })
         .collect::<Result<_>>()?;
     let tables = PlanTables::new(snapshot, analyzer.uses, analyzer.needs, &plan);
-    let Analyzer { has_nested, has_lock_policy, .. } = analyzer;
-    let tables = PlanTables { has_nested, has_lock_policy, ..tables };
+    let Analyzer { has_nested, has_lock_policy, folded_bytes, .. } = analyzer;
+    let tables = PlanTables { has_nested, has_lock_policy, folded_bytes, ..tables };
     Ok(Analyzed { plan, columns, params, tables, parameters: analyzer.parameters })
 }
 

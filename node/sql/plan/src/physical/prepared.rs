@@ -95,6 +95,8 @@ pub struct PlanTables {
     pub has_nested: bool,
     /// Whether it has NOWAIT or SKIP LOCKED.
     pub has_lock_policy: bool,
+    /// The bytes of the large constants that planning has computed.
+    pub folded_bytes: usize,
 }
 
 impl PlanTables {
@@ -119,6 +121,7 @@ impl PlanTables {
             creating: target.map(|table| table.id),
             has_nested: false,
             has_lock_policy: false,
+            folded_bytes: 0,
             needs,
             uses: uses.into_iter().collect(),
         }
