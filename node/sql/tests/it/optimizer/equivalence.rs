@@ -13,7 +13,7 @@ use super::generator::Generator;
 use crate::harness::{Cluster, block_on, poll_for, row_texts, rows, run};
 
 const QUERIES_PER_SCHEMA: usize = 50;
-/// The time after which a query as written is given up. Few have so many intermediate rows.
+/// The time after which the soak gives up a query as written. Few have so many intermediate rows.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// The line that `psql` prints after each result.
 const END: &str = "end of result";
@@ -117,7 +117,11 @@ fn check(seed: u64, postgres: Option<&Postgres>) -> usize {
     };
     let lock = generator.pick(&["FOR UPDATE", "FOR SHARE NOWAIT", "FOR SHARE SKIP LOCKED"]);
     for (compared, query) in queries.iter().enumerate() {
-        let Some(as_written) = within_time_limit(result(&mut off, query)) else {
+        let as_written = match postgres {
+            Some(_) => within_time_limit(result(&mut off, query)),
+            None => Some(block_on(result(&mut off, query))),
+        };
+        let Some(as_written) = as_written else {
             println!("given up with CRDB_SEED={seed}: {}", query.0);
             return compared;
         };
@@ -141,9 +145,11 @@ fn check(seed: u64, postgres: Option<&Postgres>) -> usize {
 }
 
 fn check_queries(count: usize, postgres: Option<&Postgres>) {
-    let (mut seed, mut compared) = (crdb_testkit::seed(), 0);
+    let (mut seed, mut compared, mut skipped) = (crdb_testkit::seed(), 0, 0);
     while compared < count {
-        compared += check(seed, postgres);
+        let checked = check(seed, postgres);
+        (compared, skipped) = (compared + checked, skipped + QUERIES_PER_SCHEMA - checked);
+        assert!(skipped <= count / 100, "{skipped} queries were not compared");
         seed = seed.wrapping_add(1);
     }
 }
