@@ -2,7 +2,7 @@
 
 use futures::FutureExt as _;
 
-use crate::access::{cluster, must};
+use crate::access::{cluster, code, must};
 use crate::harness::{block_on, interleave, rows, run};
 
 #[test]
@@ -106,4 +106,39 @@ fn no_sort_key_sees_a_hidden_row() {
     }
     let joined = "SELECT id FROM doc JOIN m USING (o) ORDER BY s::INT LIMIT 1";
     assert_eq!(must(&mut root, joined), ["1"]);
+}
+
+#[test]
+fn of_locks_all_tables_of_its_item_and_no_others() {
+    let (cluster, mut root) = cluster();
+    let join = "SELECT o.id FROM o JOIN c ON c.id = o.id";
+    must(
+        &mut root,
+        &format!(
+            "CREATE TABLE o (id INT PRIMARY KEY); CREATE TABLE c (id INT PRIMARY KEY);
+             CREATE TABLE p (id INT PRIMARY KEY); CREATE VIEW joined AS {join};
+             INSERT INTO o VALUES (1); INSERT INTO c VALUES (1); INSERT INTO p VALUES (1)"
+        ),
+    );
+    let mut other = cluster.session(1);
+    for (query, expected) in [
+        ("SELECT 1 FROM joined c, p FOR UPDATE OF c".to_owned(), "oc"),
+        ("SELECT 1 FROM joined, p FOR UPDATE OF joined".to_owned(), "oc"),
+        ("(SELECT 1 FROM joined c, p) FOR UPDATE OF c".to_owned(), "oc"),
+        (format!("SELECT 1 FROM ({join} LIMIT 1) c, p FOR UPDATE OF c"), "oc"),
+        (format!("WITH c AS ({join}) SELECT 1 FROM c, p FOR UPDATE OF c"), "oc"),
+        ("SELECT 1 FROM joined, p c FOR UPDATE OF c".to_owned(), "p"),
+        ("SELECT 1 FROM p, (SELECT count(*) FROM o) n FOR UPDATE OF p".to_owned(), "p"),
+        ("SELECT 1 FROM joined WHERE EXISTS (SELECT FROM o) FOR UPDATE OF o".to_owned(), "o"),
+    ] {
+        assert_eq!(must(&mut root, &format!("BEGIN; {query}")), ["1"], "{query}");
+        let is_locked = |table: &&str| {
+            must(&mut other, &format!("TABLE {table} FOR UPDATE SKIP LOCKED")).is_empty()
+        };
+        let locked: String = ["o", "c", "p"].into_iter().filter(is_locked).collect();
+        assert_eq!(locked, expected, "{query}");
+        must(&mut root, "ROLLBACK");
+    }
+    let partial = "SELECT 1 FROM (SELECT id FROM c, (SELECT count(*) FROM o) n) c FOR UPDATE OF c";
+    assert_eq!(code(&mut root, partial), "0A000");
 }

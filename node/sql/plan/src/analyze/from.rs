@@ -36,11 +36,13 @@ impl Analyzer<'_> {
             ast::TableExpr::Table(table) => {
                 let name = table.alias.as_ref().map_or(table.name.last(), |it| &it.name);
                 let rows = self.within_item(Some(name), |this| this.named_table(table))?;
+                self.locked.record(Some(name), &rows.0);
                 Ok(self.with_ordinality(rows, table.ordinality, table.alias.as_ref()))
             }
             ast::TableExpr::Subquery { query, alias, ordinality, .. } => {
                 let name = alias.as_ref().map(|it| &it.name);
                 let mut relation = self.within_item(name, |this| this.query(query))?;
+                self.locked.record(name, &relation.plan.node);
                 super::query::resolve_unknown_types(&mut self.params, &mut relation)?;
                 let (plan, mut scope) =
                     self.with_ordinality(relation_scope(relation, None), *ordinality, None);

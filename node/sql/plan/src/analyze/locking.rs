@@ -9,7 +9,7 @@ use crdb_sqlfront::ast::LockStrength;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::Analyzer;
-use crate::logical::{Locking, Node, Op, Source};
+use crate::logical::{ColumnSet, Locking, Node, Op, Source};
 use crate::physical::{LockWait, RowLock};
 
 fn not_allowed_error(clause: &ast::Locking, what: &str) -> SqlError {
@@ -38,12 +38,20 @@ impl Analyzer<'_> {
             };
             self.has_lock_policy |= lock.wait != LockWait::Block;
             if clause.of.is_empty()
-                && let Some(what) = self.mark(plan, None, lock, &mut marked).merged
+                && let Some(what) = self.mark(plan, Target::All, lock, &mut marked).merged
             {
                 return Err(not_allowed_error(clause, what));
             }
             for name in &clause.of {
-                let found = self.mark(plan, Some(&name.last().value), lock, &mut marked);
+                let columns = self.locked.columns_of(&name.last().value);
+                let mut found = self.mark(plan, Target::Item(&columns), lock, &mut marked);
+                if let Some(what) = found.merged {
+                    return Err(not_allowed_error(clause, what));
+                }
+                // Unlike PostgreSQL, releases also take the name of a table within an item.
+                if !found.scan {
+                    found = self.mark(plan, Target::Alias(&name.last().value), lock, &mut marked);
+                }
                 match found.merged {
                     _ if found.scan => {}
                     Some(what) => return Err(not_allowed_error(clause, what)),
@@ -59,16 +67,6 @@ impl Analyzer<'_> {
             }
         }
         marked.error.map_or(Ok(()), Err)?;
-        // A view or subquery may have the name of only one of its tables.
-        if let Some(clause) = query.locking.first()
-            && !self.locked.is_all()
-            && has_missed_scan(plan)
-        {
-            let what = "OF and the name of a view or subquery that reads other tables";
-            return Err(
-                not_allowed_error(clause, what).with_hint("Lock its tables by their names.")
-            );
-        }
         let locking = Locking { scans: marked.scans, has_limit: query.limit.is_some() };
         plan.update(|plan| plan.then(Op::Lock(locking)));
         Ok(marked.unchecked)
@@ -77,12 +75,23 @@ impl Analyzer<'_> {
     fn mark(
         &mut self,
         node: &mut Node,
-        name: Option<&str>,
+        target: Target<'_>,
         lock: RowLock,
         marked: &mut Marked,
     ) -> LockTargets {
+        let target = match (target, &*node) {
+            (Target::Item(_), Node::Join(_) | Node::Unary(Op::Filter(_) | Op::Compute(_), _)) => {
+                target
+            }
+            (Target::Item(columns), node) if node.defined().is_disjoint(columns) => {
+                return LockTargets::default();
+            }
+            // The copy of a WITH query has columns of its own.
+            (Target::Item(_), Node::Source { .. }) => Target::All,
+            _ => target,
+        };
         crdb_value::stack::maybe_grow(|| match node {
-            Node::Scan(scan) if name.is_none_or(|name| scan.alias == name) => {
+            Node::Scan(scan) if !matches!(target, Target::Alias(name) if scan.alias != name) => {
                 let unchecked = (!scan.is_lockable).then(|| Arc::clone(&scan.source.table));
                 marked.unchecked.extend(unchecked);
                 marked.scans.extend(scan.source.lock.is_none().then_some(Expr::Column(scan.first)));
@@ -97,15 +106,15 @@ impl Analyzer<'_> {
             // The rows that a subquery's LIMIT counts are the locked ones.
             Node::Unary(Op::Limit { limit, .. }, input) => {
                 let outer = marked.scans.len();
-                let found = self.mark(input, name, lock, marked);
+                let found = self.mark(input, target, lock, marked);
                 let (scans, has_limit) = (marked.scans.split_off(outer), limit.is_some());
                 input.update(|input| input.then(Op::Lock(Locking { scans, has_limit })));
                 found
             }
-            Node::Unary(_, input) => self.mark(input, name, lock, marked),
-            Node::Join(join) => self.mark(&mut join.left, name, lock, marked).and(self.mark(
+            Node::Unary(_, input) => self.mark(input, target, lock, marked),
+            Node::Join(join) => self.mark(&mut join.left, target, lock, marked).and(self.mark(
                 &mut join.right,
-                name,
+                target,
                 lock,
                 marked,
             )),
@@ -123,7 +132,7 @@ impl Analyzer<'_> {
                     marked.error = Some(error);
                     return LockTargets::default();
                 }
-                let found = self.mark(&mut copy, name, lock, marked);
+                let found = self.mark(&mut copy, target, lock, marked);
                 if found.scan {
                     *node = copy;
                 }
@@ -136,14 +145,14 @@ impl Analyzer<'_> {
     }
 }
 
-/// Whether a scan within an item that a locking clause names has got no lock.
-fn has_missed_scan(node: &Node) -> bool {
-    crdb_value::stack::maybe_grow(|| match node {
-        Node::Scan(scan) => scan.is_lockable && scan.source.lock.is_none(),
-        Node::Unary(_, input) => has_missed_scan(input),
-        Node::Join(join) => has_missed_scan(&join.left) || has_missed_scan(&join.right),
-        _ => false,
-    })
+/// The scans that a locking clause asks for.
+#[derive(Clone, Copy)]
+enum Target<'a> {
+    All,
+    /// Those within an item of FROM, which defines these columns.
+    Item(&'a ColumnSet),
+    /// Those with this alias, at any depth.
+    Alias(&'a str),
 }
 
 /// Rejects locking in a query whose output rows do not correspond to table rows.

@@ -115,7 +115,8 @@ impl Analyzer<'_> {
         let scoped = self.with(query.with.as_ref())?;
         self.locked = outer.with_clauses_of(query);
         let result = crdb_value::stack::maybe_grow(|| self.query_inner(query));
-        self.locked = outer;
+        let inner = std::mem::replace(&mut self.locked, outer);
+        self.locked.adopt(inner);
         let numbers = if scoped { self.end_with() } else { Vec::new() };
         let mut relation = result?;
         relation.plan.node = relation.plan.node.then(Op::Scope(numbers));
