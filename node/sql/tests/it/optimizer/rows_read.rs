@@ -453,3 +453,33 @@ fn a_table_that_has_grown_from_one_row_keeps_its_indexes() {
     let plan = block_on(rows(&mut session, "EXPLAIN SELECT * FROM plain"));
     assert!(plan.iter().any(|it| it.ends_with("estimated row count: 1000")), "{plan:#?}");
 }
+
+#[test]
+fn an_apply_join_of_each_kind_keeps_its_rows_when_it_becomes_a_hash_join() {
+    let limits = Limits { lookup_join_keys_min: 1, batch_rows: 7, ..Limits::default() };
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |it| it).upgraded();
+    let (mut session, mut as_written) = (cluster.session(0), cluster.session(0));
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE b (id int PRIMARY KEY, k int);
+         CREATE TABLE f (id int PRIMARY KEY, k int, top int, x int, y int, z int);
+         INSERT INTO b SELECT n, nullif(n / 2, 7) FROM generate_series(1, 1000) n;
+         INSERT INTO f SELECT n, nullif(n, 21), 700 + n % 3, n % 20, n % 20, n % 20
+         FROM generate_series(1, 600) n; ANALYZE b; ANALYZE f",
+    ));
+    block_on(rows(&mut as_written, "SET enable_optimizer = off"));
+    let (on, few) = ("b.id BETWEEN 0 AND f.top AND b.k = f.k", "x = 1 AND y = 1 AND z = 1");
+    for query in [
+        format!("SELECT f.id, b.id FROM f JOIN b ON {on} WHERE {few}"),
+        format!("SELECT f.id, b.id FROM f LEFT JOIN b ON {on} WHERE {few}"),
+        format!("SELECT id, 0 FROM f WHERE {few} AND EXISTS (SELECT FROM b WHERE {on})"),
+        format!("SELECT id, 0 FROM f WHERE {few} AND NOT EXISTS (SELECT FROM b WHERE {on})"),
+        format!("SELECT id, EXISTS (SELECT FROM b WHERE {on}) FROM f WHERE {few}"),
+    ] {
+        let query = format!("{query} ORDER BY 1, 2");
+        let expected = block_on(rows(&mut as_written, &query));
+        assert_eq!(block_on(rows(&mut session, &query)), expected, "{query}");
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}"))).join("\n");
+        assert!(plan.contains("apply join") && plan.contains("switched to a hash join"), "{plan}");
+    }
+}
