@@ -15,7 +15,8 @@ impl ScanOp<'_> {
     pub(super) fn page_rows(&self, ctx: &ExecCtx<'_>) -> u64 {
         let limits = ctx.limits;
         let least = match self.scan.lock {
-            // Only a complete scan is cached. If one page did not complete it, none will.
+            // Only a complete scan is cached. One try is enough: a larger table would cost a
+            // full page on each repetition.
             None if self.recording.as_ref().is_some_and(|it| it.is_first)
                 && self.scan.is_full() =>
             {
