@@ -175,6 +175,11 @@ pub struct TableDesc {
 }
 
 impl TableDesc {
+    /// Whether its statistics are refreshed after many writes.
+    pub fn has_automatic_statistics(&self) -> bool {
+        !self.elements.indexes.is_empty() || self.elements.statistics.is_some()
+    }
+
     /// Position of a public column by name.
     #[must_use]
     pub fn column_index(&self, name: &str) -> Option<usize> {

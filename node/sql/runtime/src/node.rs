@@ -205,10 +205,9 @@ impl NodeRuntime {
         self.views.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Counts written rows towards the next refresh. Only tables with secondary indexes or
-    /// statistics are refreshed.
+    /// Counts written rows towards the next refresh.
     pub fn count_changed_rows(&self, table: &TableDesc, rows: u64) {
-        if !table.elements.indexes.is_empty() || table.elements.statistics.is_some() {
+        if table.has_automatic_statistics() {
             *self.changed_rows.lock().entry(table.id).or_default() += rows;
         }
     }

@@ -316,3 +316,21 @@ fn a_duplicate_that_is_deleted_during_a_key_change_takes_no_other_entry_along() 
     block_on(alter).unwrap();
     assert_eq!(block_on(rows(&mut other, "SELECT count(*) FROM loose@i")), [ROWS.to_string()]);
 }
+
+#[test]
+fn a_load_in_a_transaction_refreshes_the_statistics_after_its_commit() {
+    for (end, expected) in [("COMMIT", Some("800")), ("ROLLBACK; BEGIN; COMMIT", None)] {
+        let cluster = cluster();
+        let mut session = cluster.session(0);
+        let refresh = || block_on(cluster.nodes[0].schema.refresh_statistics()).unwrap();
+        block_on(rows(&mut session, CREATE));
+        let load = "BEGIN; INSERT INTO t SELECT i, i FROM generate_series(201, 800) i";
+        block_on(rows(&mut session, load));
+        refresh();
+        block_on(rows(&mut session, end));
+        refresh();
+        let plan = block_on(rows(&mut session, "EXPLAIN SELECT * FROM t"));
+        let estimate = plan.iter().find_map(|it| it.trim().strip_prefix("estimated row count: "));
+        assert_eq!(estimate, expected, "{end}");
+    }
+}
