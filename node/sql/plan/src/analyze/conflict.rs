@@ -15,6 +15,7 @@ use super::scope::{Clause, Place, Scope, rename_scope, table_scope};
 use super::write::target;
 use crate::optimize::bind_to;
 use crate::physical::{Conflict, IndexPlan, TableRules, implies};
+use crate::rewrite::simplified;
 
 /// Marks the columns of the arbiters as used, because a conflict reveals their values.
 pub(super) fn use_arbiter_columns(
@@ -112,10 +113,8 @@ impl Analyzer<'_> {
                     .iter()
                     .map(|part| self.conflict_key_part(table, part))
                     .collect::<Result<_>>()?;
-                let mut conditions = Vec::new();
-                if let Some(predicate) = predicate {
-                    self.index_predicate(table, predicate, false)?.conjuncts(&mut conditions);
-                }
+                let predicate = predicate.as_ref().map(|it| self.index_predicate(table, it, false));
+                let conditions = simplified(predicate.transpose()?);
                 let is_key = |parts: Vec<Expr>| {
                     parts.iter().all(|it| key.contains(it))
                         && key.iter().all(|it| parts.contains(it))
@@ -135,10 +134,7 @@ impl Analyzer<'_> {
                             .map(Expr::Column)
                             .chain(index.expressions.iter().cloned())
                             .collect(),
-                    ) && index
-                        .predicate
-                        .as_ref()
-                        .is_none_or(|predicate| implies(&conditions, predicate))
+                    ) && index.conditions.iter().all(|it| implies(&conditions, it))
                 });
                 let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
                 (

@@ -25,6 +25,7 @@ use super::names::{column_id, generated_name};
 use super::raw::{Raw, Typed, lower};
 use super::scope::{Clause, stored_scope};
 use crate::physical::{IndexHint, IndexPlan, Scan};
+use crate::rewrite::simplified;
 
 /// The two places of an expression in an index, as errors name them.
 pub(super) const INDEX_EXPRESSION: &str = "index expression";
@@ -194,12 +195,14 @@ impl Analyzer<'_> {
             let predicate = index
                 .predicate
                 .as_ref()
-                .map(|text| self.index_predicate(table, &parse_stored(text)?, false));
+                .map(|text| self.index_predicate(table, &parse_stored(text)?, false))
+                .transpose()?;
             let layout = IndexLayout::new(table, index, &partitions);
             plans.push(Arc::new(IndexPlan {
                 layout,
                 expressions,
-                predicate: predicate.transpose()?,
+                conditions: simplified(predicate.clone()),
+                predicate,
                 partitions,
             }));
         }

@@ -68,7 +68,7 @@ fn usable_indexes(scan: &Scan, conditions: &[Expr]) -> Vec<Option<Arc<IndexPlan>
         None => [None].into_iter().chain(scan.indexes.iter().cloned().map(Some)).collect(),
     };
     indexes.retain(|index| {
-        index.iter().flat_map(|it| &it.predicate).all(|it| implies(conditions, it))
+        index.iter().flat_map(|it| &it.conditions).all(|it| implies(conditions, it))
     });
     indexes
 }
@@ -160,8 +160,7 @@ impl Selection<'_> {
             constraint,
             ..self.base.clone()
         };
-        let predicate =
-            index.and_then(|it| it.predicate.as_ref()).map_or(Vec::new(), Expr::and_operands);
+        let predicate = index.map_or(&[][..], |it| &it.conditions);
         // The join compares its keys again, but a lock must not be taken on other rows.
         let is_whole_key = |condition: &Expr| {
             matches!(condition, Expr::InSlot { left, slot, .. } if *slot >= estimator.first_key_slot
@@ -187,7 +186,7 @@ impl Selection<'_> {
         let of_index = if predicate.is_empty() {
             1.0
         } else {
-            self.share(predicate.iter().copied()).min(PARTIAL_SHARE)
+            self.share(predicate).min(PARTIAL_SHARE)
         };
         let rows = table_rows(&scan.table).max(SMALL_TABLE_ROWS) * of_index;
         let share: f64 = self.share(

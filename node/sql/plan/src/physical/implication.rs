@@ -9,20 +9,13 @@ pub(crate) fn implies(conditions: &[Expr], predicate: &Expr) -> bool {
         _ if conditions.contains(predicate) => true,
         Expr::And(a, b) => implies(conditions, a) && implies(conditions, b),
         Expr::Or(a, b) if implies(conditions, a) || implies(conditions, b) => true,
-        // An OR of equalities is simplified to a list in a query, but not in an index.
+        // A list may spread over several branches.
         Expr::Or(..) => conditions.iter().any(|condition| match condition {
             Expr::InList { expr, list, negated: false } => list.iter().all(|value| {
                 implies(&[Expr::compare(CmpOp::Eq, (**expr).clone(), value.clone())], predicate)
             }),
             _ => false,
         }),
-        // The same holds for a NOT.
-        Expr::Not(e) if matches!(**e, Expr::Compare(..)) => match &**e {
-            Expr::Compare(op, a, b) => {
-                implies(conditions, &Expr::Compare(op.negated(), a.clone(), b.clone()))
-            }
-            _ => false,
-        },
         Expr::IsNull(value, true) => conditions.iter().any(|it| rejects_null(it, value)),
         _ => conditions.iter().any(|condition| is_narrower(condition, predicate)),
     }

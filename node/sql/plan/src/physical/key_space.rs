@@ -16,6 +16,8 @@ pub struct IndexPlan {
     pub expressions: Vec<Expr>,
     /// The condition of a partial index.
     pub predicate: Option<Expr>,
+    /// The conjuncts of `predicate`, simplified like those of a query, so that the two match.
+    pub conditions: Vec<Expr>,
     pub partitions: Arc<RowPartitions>,
 }
 

@@ -40,10 +40,15 @@ pub(super) fn simplify(query: &mut Query, _: &mut ColumnIds) {
             Node::Join(join) => &mut join.conditions,
             _ => return,
         };
-        for condition in std::mem::take(conditions) {
-            add_conjuncts(condition, conditions);
-        }
+        *conditions = simplified(std::mem::take(conditions));
     });
+}
+
+/// Returns the simplified conjuncts of conditions.
+pub(crate) fn simplified(conditions: impl IntoIterator<Item = Expr>) -> Vec<Expr> {
+    let mut conjuncts = Vec::new();
+    conditions.into_iter().for_each(|it| add_conjuncts(it, &mut conjuncts));
+    conjuncts
 }
 
 /// Appends conditions that are all true exactly if `condition` is.
