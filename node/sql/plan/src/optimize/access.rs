@@ -183,11 +183,8 @@ impl Selection<'_> {
         let keys = float(combinations) * if is_final { 1.0 } else { more };
         let narrowing =
             used().filter(|(it, used)| *used != ConditionUse::Unused && !predicate.contains(it));
-        let of_index = if predicate.is_empty() {
-            1.0
-        } else {
-            self.share(predicate).min(PARTIAL_SHARE)
-        };
+        let of_index =
+            if predicate.is_empty() { 1.0 } else { self.share(predicate).min(PARTIAL_SHARE) };
         let rows = table_rows(&scan.table).max(SMALL_TABLE_ROWS) * of_index;
         let share: f64 = self.share(
             narrowing.filter(|(it, _)| !matches!(it, Expr::InSlot { .. })).map(|(it, _)| it),

@@ -141,6 +141,23 @@ impl<'a> Estimator<'a> {
         }
     }
 
+    /// Records a CASE or a COALESCE in a condition that the values of parameters would remove.
+    fn note_optional_filter(&self, condition: &Expr) {
+        let operands = match condition {
+            Expr::Compare(_, a, b) => [&**a, b],
+            _ => [condition; 2],
+        };
+        let deciding = operands.into_iter().filter_map(|e| {
+            match e {
+                Expr::Case { branches, .. } => branches.first().map(|(when, _)| when),
+                Expr::Coalesce(list) => list.first(),
+                _ => None,
+            }
+            .filter(|it| it.is_row_independent() && !e.is_row_independent())
+        });
+        deciding.for_each(|it| self.note_guess(it, 0.0));
+    }
+
     pub(super) fn rows_of_slot(&self, slot: usize) -> f64 {
         let (first, rows) = &self.slot_rows;
         match slot.checked_sub(*first).and_then(|at| rows.get(at)) {
@@ -233,6 +250,7 @@ impl<'a> Estimator<'a> {
         if let Some((text, pattern)) = pattern_operands(condition) {
             self.note_guess(pattern, estimate_of(text, columns).table_rows.unwrap_or(0.0));
         }
+        self.note_optional_filter(condition);
         match condition {
             Expr::Const(value) => f64::from(u8::from(*value == Datum::Bool(true))),
             Expr::And(..) => of(condition),

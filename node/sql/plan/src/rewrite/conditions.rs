@@ -9,6 +9,8 @@ use crdb_value::{Datum, SqlType};
 use crate::logical::scalar::{folded, may_fail, reads};
 use crate::logical::{ColumnId, ColumnIds, Node, Op, Query};
 
+const TRUE: Expr = Expr::Const(Datum::Bool(true));
+
 /// Replaces the parameters with their values, and folds the constant expressions that result.
 pub(crate) fn bind_parameters(query: &mut Query, env: &Env, values: &[Datum]) {
     let has_param = |e: &Expr| e.any(&mut |it| matches!(it, Expr::Param(_)));
@@ -60,37 +62,103 @@ fn add_conjuncts(condition: Expr, out: &mut Vec<Expr>) {
             add_conjuncts(*a, out);
             add_conjuncts(*b, out);
         }
-        Expr::Not(e) => match *e {
-            Expr::Not(e) => add_conjuncts(*e, out),
-            Expr::Compare(op, a, b) => out.push(Expr::Compare(op.negated(), a, b)),
-            Expr::Const(value) => {
-                add_conjuncts(Expr::Const(Datum::Bool(value == Datum::Bool(false))), out)
-            }
-            e => out.push(Expr::Not(Box::new(e))),
-        },
+        Expr::Not(e) => add_negation(*e, out),
+        Expr::IsBool { expr, value: true, negated: false } if is_test(&expr) => {
+            add_conjuncts(*expr, out)
+        }
+        Expr::Compare(CmpOp::Eq, e, value) if *value == TRUE && is_test(&e) => {
+            add_conjuncts(*e, out)
+        }
         Expr::IsNull(e, negated) if matches!(&*e, Expr::Const(it) if !matches!(it, Datum::Record(_))) =>
         {
             let is_null = *e == Expr::Const(Datum::Null);
             add_conjuncts(Expr::Const(Datum::Bool(is_null != negated)), out);
         }
         Expr::Or(..) if !condition.is_volatile() => add_disjunction(&condition, out),
-        Expr::Compare(op, mut a, mut b) if [&a, &b].iter().any(|it| coalesced(it).is_some()) => {
+        Expr::Compare(op, mut a, mut b) if [&a, &b].iter().any(|it| decided(it).is_some()) => {
             for operand in [&mut a, &mut b] {
-                if let Some(value) = coalesced(operand) {
+                if let Some(value) = decided(operand) {
                     **operand = value.clone();
                 }
             }
             add_conjuncts(Expr::Compare(op, a, b), out);
         }
-        other => out.push(on_dates(&other).unwrap_or(other)),
+        other => match decided(&other) {
+            Some(branch) => add_conjuncts(branch.clone(), out),
+            None => out.push(on_dates(&other).or_else(|| as_list(&other)).unwrap_or(other)),
+        },
     });
 }
 
-/// Returns the constant that a COALESCE starts with, as in the optional filter
-/// `a = coalesce(5, a)`.
-fn coalesced(e: &Expr) -> Option<&Expr> {
-    let Expr::Coalesce(list) = e else { return None };
-    list.first().filter(|it| matches!(it, Expr::Const(value) if !value.is_null()))
+/// Appends conditions that are all true exactly if `condition` is false.
+fn add_negation(condition: Expr, out: &mut Vec<Expr>) {
+    let not = |e: &Expr| Expr::Not(Box::new(e.clone()));
+    match condition {
+        Expr::Not(e) => add_conjuncts(*e, out),
+        Expr::Compare(op, a, b) => add_conjuncts(Expr::Compare(op.negated(), a, b), out),
+        Expr::Const(value) => {
+            add_conjuncts(Expr::Const(Datum::Bool(value == Datum::Bool(false))), out)
+        }
+        Expr::InList { expr, list, negated } => {
+            out.push(Expr::InList { expr, list, negated: !negated })
+        }
+        // An operand that may fail stays with those that guard it.
+        Expr::Or(..) if !may_fail(&condition) => {
+            condition.or_operands().into_iter().for_each(|it| add_conjuncts(not(it), out))
+        }
+        Expr::And(..) if !may_fail(&condition) => {
+            let branches = Expr::any_of(condition.and_operands().into_iter().map(not));
+            branches.into_iter().for_each(|it| add_conjuncts(it, out));
+        }
+        other => out.push(Expr::Not(Box::new(other))),
+    }
+}
+
+/// Whether an expression is a test from which a span may follow, and not just a boolean value.
+fn is_test(e: &Expr) -> bool {
+    use Expr::{And, Compare, InList, InSlot, IsNull, Not, Or, Quantified};
+    match e {
+        And(..) | Or(..) | Not(_) => !may_fail(e),
+        _ => matches!(
+            e,
+            Compare(..) | InList { .. } | InSlot { .. } | Quantified { .. } | IsNull(..)
+        ),
+    }
+}
+
+/// Returns the operand that constants select in a COALESCE or a CASE, as in the optional filters
+/// `a = coalesce(5, a)` and `CASE WHEN 5 IS NULL THEN true ELSE a = 5 END`.
+fn decided(e: &Expr) -> Option<&Expr> {
+    match e {
+        Expr::Coalesce(list) => {
+            list.first().filter(|it| matches!(it, Expr::Const(value) if !value.is_null()))
+        }
+        Expr::Case { branches, otherwise } => {
+            for (when, then) in branches {
+                match simplified([when.is_constant().then(|| when.clone())?]).as_slice() {
+                    [] => return Some(then),
+                    [Expr::Const(_)] => {}
+                    _ => return None,
+                }
+            }
+            Some(otherwise)
+        }
+        _ => None,
+    }
+}
+
+/// Turns `a = ANY (ARRAY[b, c])` into an IN list, whose length the optimizer knows.
+fn as_list(condition: &Expr) -> Option<Expr> {
+    let Expr::Quantified { left, op: CmpOp::Eq, array, all: false } = condition else {
+        return None;
+    };
+    let Expr::Array { elem, items } = &**array else { return None };
+    let is_scalar = !matches!(elem, SqlType::Record | SqlType::Array(_));
+    (is_scalar && !items.is_empty() && !items.iter().any(may_fail)).then(|| Expr::InList {
+        expr: left.clone(),
+        list: items.clone(),
+        negated: false,
+    })
 }
 
 /// Turns the comparison of a date with a constant timestamp into one of dates, which needs no cast

@@ -310,7 +310,7 @@ impl Generator {
     fn condition(&mut self, depth: u32, scope: &Scope) -> String {
         let (column, op, not) =
             (self.column(scope), self.pick(COMPARISONS), self.pick(&["", "NOT"]));
-        match self.rng.random_range(0..16) {
+        match self.rng.random_range(0..18) {
             0 => {
                 let common = self.condition(0, scope);
                 format!(
@@ -336,6 +336,19 @@ impl Generator {
                     "({column} {op} {value} OR {column} = {value} AND {next} OR {column} IS NULL)"
                 )
             }
+            13 => {
+                let (first, second) = (self.condition(depth, scope), self.condition(0, scope));
+                match self.pick(&["", "= true", "= false", "IS TRUE", "IS NOT TRUE", "CASE"]) {
+                    "CASE" => {
+                        format!(
+                            "{not} CASE WHEN {} > 2 THEN {first} ELSE {second} END",
+                            self.value()
+                        )
+                    }
+                    test => format!("{not} (({first} AND {second}) {test})"),
+                }
+            }
+            14 => format!("{not} {column} = ANY (ARRAY[{}, {}])", self.column(scope), self.value()),
             6 | 7 => format!("{column} {op} {}", self.scalar(depth, scope)),
             8 | 9 if depth > 0 => {
                 format!("{not} EXISTS (SELECT 1 {})", self.subquery(depth, scope).0)

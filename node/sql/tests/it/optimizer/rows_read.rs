@@ -158,6 +158,17 @@ const QUERIES: &[(u64, &str)] = &[
     (10, "SELECT id, total FROM orders WHERE status = 'open'"),
     (10, "SELECT * FROM orders WHERE 77 IS NULL OR customer = 77"),
     (10, "SELECT * FROM orders WHERE customer = coalesce(77, customer)"),
+    (10, "SELECT * FROM orders WHERE CASE WHEN 77 IS NULL THEN true ELSE customer = 77 END"),
+    (10, "SELECT * FROM orders WHERE customer = CASE WHEN 77 = 0 THEN customer ELSE 77 END"),
+    (10, "SELECT * FROM orders WHERE (customer = 77) = true"),
+    (10, "SELECT * FROM orders WHERE (customer IN (7) AND total > 3) IS TRUE"),
+    (4, "SELECT * FROM orders WHERE NOT (id > 5 OR id < 2)"),
+    (10, "SELECT * FROM orders WHERE NOT (id <> 5 AND customer NOT IN (77))"),
+    (
+        12,
+        "SELECT * FROM orders a JOIN orders b ON b.customer = ANY (ARRAY[a.shipped, a.total])
+          WHERE a.id = 177",
+    ),
     (2, "SELECT max(id), max(created) FROM orders"),
     (11, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1991 - interval '3 days'"),
     (
@@ -194,6 +205,9 @@ fn queries_read_few_more_rows_than_they_need() {
     for (query, value) in [
         ("SELECT id FROM orders WHERE status LIKE $1 ORDER BY status LIMIT 5", "op%"),
         ("SELECT id FROM orders WHERE starts_with(status, $1) LIMIT 5", "op"),
+        ("SELECT * FROM orders WHERE CASE WHEN $1::int > 0 THEN customer = $1 ELSE true END", "7"),
+        ("SELECT * FROM orders WHERE id = CASE WHEN $1::int = 0 THEN id ELSE $1 END", "7"),
+        ("SELECT * FROM orders WHERE id = coalesce($1::int, id)", "7"),
         (
             "SELECT * FROM (SELECT row_number() OVER (ORDER BY id) n FROM orders) s WHERE n <= $1",
             "5",
