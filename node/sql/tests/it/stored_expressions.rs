@@ -99,6 +99,8 @@ fn an_index_keeps_the_padding_that_queries_ignore() {
         let query = format!("SELECT id FROM u WHERE {condition} ORDER BY id");
         assert_eq!(must(&mut root, &query), ["1", "2"], "{condition}");
     }
+    assert_eq!(must(&mut root, "SELECT id FROM u@part WHERE c = v ORDER BY id"), ["1", "2"]);
+    assert_eq!(must(&mut root, "UPDATE u@part SET v = v WHERE c = v RETURNING 1"), ["1", "1"]);
     let query = "SELECT id FROM u WHERE v NOT IN ('z'::CHAR(3), 'a')";
     assert_eq!(must(&mut root, query), ["1"]);
 }

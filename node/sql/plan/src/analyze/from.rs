@@ -78,6 +78,7 @@ impl Analyzer<'_> {
     ) -> Result<TableScan> {
         let mut source = self.table_scan(table)?;
         apply_hint(Some(&mut source), item.index_hint.as_ref())?;
+        self.redirect_padded_hint(&mut source)?;
         item.index_hint.iter().for_each(|it| self.needs.add_hint(self.run_as, table, &it.value));
         let alias = item.alias.as_ref().map_or(&table.name, |it| &it.name.value).clone();
         let first = self.ids.add_range(table.columns.len()).start;

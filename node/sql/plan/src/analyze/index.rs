@@ -227,6 +227,19 @@ impl Analyzer<'_> {
         Ok(scan)
     }
 
+    /// Moves the hint of `scan` to the primary index, if the predicate of the hinted index counts
+    /// trailing spaces that the same text in a query ignores. That index lacks rows of the query.
+    pub(super) fn redirect_padded_hint(&mut self, scan: &mut Scan) -> Result<()> {
+        let Some(IndexHint::Secondary(index)) = &scan.hint else { return Ok(()) };
+        let Some(text) = &index.layout.desc.predicate else { return Ok(()) };
+        let e = parse_stored(text)?;
+        let typed = self.stored_expression(&scan.table, &e, "WHERE", false)?;
+        if index.predicate != Some(lower(self.boolean_argument(typed, &e, "WHERE")?)?) {
+            scan.hint = Some(IndexHint::Primary);
+        }
+        Ok(())
+    }
+
     /// Whether a zone configuration keeps the lease of some rows out of this node's region.
     fn is_remote(&self, table: &Arc<TableDesc>) -> bool {
         let mut zones: Vec<_> = match table.primary.partitioning.partitions.is_empty() {
