@@ -420,6 +420,11 @@ impl Cluster {
         cluster
     }
 
+    /// Returns the time that the clock has advanced since [`START_NANOS`].
+    pub(crate) fn elapsed(&self) -> Duration {
+        Duration::from_nanos(self.clock.wall_nanos() - START_NANOS)
+    }
+
     /// Every gateway that is up adopts the catalog and renews its liveness record.
     pub(crate) async fn heartbeat(&self) {
         for at in 0..self.nodes.len() {

@@ -33,6 +33,9 @@ const BLOCKED_THRESHOLD: Duration = Duration::from_millis(30);
 /// The number of polls that every wait includes. They take a statement to the point at which it
 /// blocks, also if a busy machine gives the thread no time within the wait.
 const POLLS_MIN: usize = 200;
+/// The advance of the cluster's clock at which a wait for blocked statements ends. Their sleeps
+/// advance it, so a fast machine would otherwise reach their timeouts.
+const BLOCKED_ADVANCE: Duration = Duration::from_secs(5);
 
 /// A session that is idle, running a statement, or holding its result.
 enum SessionState {
@@ -92,10 +95,21 @@ impl Sessions {
         self.states.insert(name.to_owned(), SessionState::Running(running));
     }
 
-    /// Waits for a session's statement and returns its output, or `None` after `limit`.
-    fn wait(&mut self, name: &str, limit: Duration) -> Option<String> {
+    /// Polls statements that are expected to stay blocked.
+    fn watch(&mut self, cluster: &Cluster, limit: Duration) {
+        let end = cluster.elapsed() + BLOCKED_ADVANCE;
+        self.poll_until(limit, |_| cluster.elapsed() >= end);
+    }
+
+    /// Waits for a session's statement and returns its output, or `None` after the timeout.
+    fn wait(&mut self, name: &str) -> Option<String> {
         let is_done = |it: &Self| matches!(it.states.get(name), Some(SessionState::Done(..)));
-        self.poll_until(limit, is_done);
+        self.poll_until(Timeout::Short.duration(), is_done);
+        self.take_output(name)
+    }
+
+    /// Returns the output of a session's statement, if it has finished.
+    fn take_output(&mut self, name: &str) -> Option<String> {
         let (name, state) = self.states.remove_entry(name)?;
         let (state, text) = match state {
             SessionState::Done(session, text) => (SessionState::Free(session), Some(text)),
@@ -124,15 +138,16 @@ fn script(name: &str) {
         }
         if let Some((name, statement)) = line.split_once("> ") {
             sessions.start(&cluster, name, statement);
-            let text = sessions.wait(name, Timeout::Short.duration());
+            let text = sessions.wait(name);
             out.push_str(&text.unwrap_or_else(|| panic!("{line}: it never ends\n{out}")));
         } else if let Some((name, statement)) = line.split_once("& ") {
             sessions.start(&cluster, name, statement);
-            if let Some(text) = sessions.wait(name, BLOCKED_THRESHOLD) {
+            sessions.watch(&cluster, BLOCKED_THRESHOLD);
+            if let Some(text) = sessions.take_output(name) {
                 panic!("{line}: it did not wait\n{out}{text}");
             }
         } else if let Some(name) = line.strip_suffix('.') {
-            let text = sessions.wait(name, Timeout::Short.duration());
+            let text = sessions.wait(name);
             out.push_str(&text.unwrap_or_else(|| panic!("{line}: it never ends\n{out}")));
         } else if let Some((to, gateway)) = line.split_once(' ')
             && let "down" | "up" = to
@@ -141,7 +156,7 @@ fn script(name: &str) {
             cluster.down[gateway].store(to == "down", Ordering::Relaxed);
             crate::harness::block_on(cluster.heartbeat());
         } else if let Some(millis) = line.strip_prefix("watch ") {
-            sessions.poll_until(Duration::from_millis(millis.parse().expect("millis")), |_| false);
+            sessions.watch(&cluster, Duration::from_millis(millis.parse().expect("millis")));
         } else if let Some(millis) = line.strip_prefix("advance ") {
             cluster.advance(Duration::from_millis(millis.parse().expect("milliseconds")));
             crate::harness::block_on(cluster.heartbeat());
