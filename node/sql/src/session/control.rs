@@ -260,6 +260,10 @@ impl Session {
     }
 
     async fn try_commit(&mut self, cancel: &CancelFlag) -> Result<()> {
+        // The last guard against committing a part of the statements that the client has run.
+        if let Some(cause) = &self.open_transaction()?.doomed {
+            return Err(retry_error(cause));
+        }
         self.check_deferred(true, cancel).await?;
         if self.has_commit_actions && !self.open_transaction()?.released {
             Box::pin(self.run_commit_actions(cancel)).await?;

@@ -88,8 +88,10 @@ impl Session {
             cancel.check()?;
             retries.back_off(self).await;
             // Under READ COMMITTED only the statement is retried, and it is already rolled back.
+            // After a failed replay, the earlier statements are missing too.
             let open = self.open_transaction()?;
             if !whole
+                && open.doomed.is_none()
                 && open.modes.isolation == Isolation::ReadCommitted
                 && error.retry == Some(Retry::Conflict)
             {

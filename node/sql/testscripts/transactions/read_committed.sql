@@ -38,6 +38,22 @@ a> COMMIT
 b.
 c> SELECT * FROM t ORDER BY k
 
+-- A conflict during the replay after a deadlock starts the replay again, and loses no statement.
+c> CREATE TABLE r (k INT PRIMARY KEY, v INT)
+c> INSERT INTO r VALUES (1, 0), (2, 0), (3, 0)
+a> BEGIN ISOLATION LEVEL READ COMMITTED
+b> BEGIN ISOLATION LEVEL READ COMMITTED, PRIORITY HIGH
+a> UPDATE r SET v = v + 1 WHERE k + 0 = 1
+a> UPDATE r SET v = v + 1 WHERE k = 3
+b> UPDATE r SET v = v + 10 WHERE k = 2
+a& UPDATE r SET v = v + 1 WHERE k = 2
+b> UPDATE r SET v = v + 10 WHERE k = 1
+watch 600
+b> COMMIT
+a.
+a> COMMIT
+c> SELECT * FROM r ORDER BY k
+
 -- As the default of a session.
 a> SET default_transaction_isolation = 'read committed'
 a> SHOW transaction_isolation
