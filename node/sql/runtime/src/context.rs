@@ -1,11 +1,11 @@
 //! The context that a session passes down to the analyzer and the executor.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use crdb_settings::{CLUSTER_VERSION, Version};
-use crdb_sql_catalog::{CatalogData, Object, Rights, TableDesc, VirtualDesc};
+use crdb_sql_catalog::{CatalogData, Object, Rights, VirtualDesc};
 use crdb_sql_expr::Env;
 use crdb_sql_plan::analyze::{AnalysisContext, Params, SystemSchema};
 use crdb_sql_plan::interrupt::Interrupt;
@@ -22,6 +22,7 @@ use crate::memory::SessionMemory;
 use crate::node::NodeRuntime;
 use crate::schema_txn::SchemaTxn;
 use crate::sequences::SessionSequences;
+use crate::stale_tables::StaleTables;
 
 /// The session state that statements can read.
 #[derive(Clone)]
@@ -45,8 +46,9 @@ pub struct SessionEffects {
     pub published: Mutex<Option<PublishedChange>>,
     /// The full names of the objects that the running schema change has written.
     pub changed_objects: Mutex<BTreeSet<String>>,
-    /// The rows that the open transaction has written, by table.
-    pub changed_rows: Mutex<BTreeMap<u64, u64>>,
+    /// The tables that the transaction has written or left to be analyzed. The node learns of
+    /// them at its end, because an earlier refresh would not see its rows.
+    pub stale_tables: StaleTables,
     pub statements: NamedStatements,
     pub cursors: CursorList,
     /// Whether the running statement did something that must not be repeated by an automatic retry.
@@ -89,21 +91,11 @@ impl SessionEffects {
 }
 
 impl SessionInfo {
-    /// Counts written rows towards a refresh of statistics. Those of an open transaction wait for
-    /// its commit, because a refresh would not see them.
-    pub fn count_changed_rows(&self, table: &TableDesc, rows: u64, is_autocommit: bool) {
-        if is_autocommit {
-            self.node.count_changed_rows(table, rows);
-        } else if table.has_automatic_statistics() {
-            *self.effects.changed_rows.lock().entry(table.id).or_default() += rows;
-        }
-    }
-
-    /// Passes on the rows that a transaction has written, if it has committed.
-    pub fn end_changed_rows(&self, has_committed: bool) {
-        let changed = std::mem::take(&mut *self.effects.changed_rows.lock());
-        for (table, rows) in changed.into_iter().filter(|_| has_committed) {
-            *self.node.changed_rows.lock().entry(table).or_default() += rows;
+    /// Passes the stale tables of a transaction that has ended on to the node.
+    pub fn report_stale_tables(&self, has_committed: bool) {
+        for (table, mut staleness) in self.effects.stale_tables.take() {
+            staleness.changed_rows *= u64::from(has_committed);
+            self.node.stale_tables.add(table, staleness);
         }
     }
 

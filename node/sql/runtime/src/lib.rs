@@ -8,7 +8,7 @@
 //! | `advisory`, `audit`, `cancel`, `sequences` | advisory locks, events, cancellation, counters |
 //! | `node` | the handles that all work on a node shares |
 //! | `jobs` | the records of jobs, and the loop that runs them |
-//! | `activity`, `statement_stats` | the registry of sessions, statistics by fingerprint |
+//! | `activity`, `statement_stats`, `stale_tables` | sessions, statistics, and their refresh |
 //! | `catalog_cache`, `temp` | catalog versions and their pins, temporary storage |
 //! | `kv`, `memory`, `audit_log`, `timer` | KV batches and errors, memory accounting, sleeping |
 
@@ -32,6 +32,7 @@ pub mod planted;
 pub mod ranges;
 pub mod schema_txn;
 pub mod sequences;
+pub mod stale_tables;
 pub mod statement_stats;
 pub mod temp;
 pub mod timer;

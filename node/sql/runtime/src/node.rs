@@ -1,6 +1,5 @@
 //! The node-wide state of the SQL layer, shared by all sessions.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -10,7 +9,6 @@ use crdb_keys::{NodeId, Timestamp};
 use crdb_kv::{ScanInterpreter, TxnClient};
 use crdb_proto::peer::{self, SqlSession};
 use crdb_settings::Settings;
-use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::limits::Limits;
 use crdb_sql_expr::program::Interpreter;
 use crdb_sql_expr::{Env, NodeEnv, RandomState};
@@ -25,6 +23,7 @@ use crate::jobs::JobRegistry;
 use crate::kv::Kv;
 use crate::memory::{NodeMemory, SessionMemory, statement_limit};
 use crate::planted::PlantedSqlBug;
+use crate::stale_tables::StaleTables;
 use crate::statement_stats::{Latencies, StatementStats};
 use crate::temp::{TempSpace, TempStorage, TempUsage};
 use crate::timer::Timer;
@@ -92,8 +91,8 @@ pub struct NodeRuntime {
     catalog: Catalog,
     /// The environment for the expressions of indexes, whose values must not depend on a session.
     pub neutral_env: Env,
-    /// The rows that this node has written since the last refresh of statistics, by table.
-    pub changed_rows: Mutex<BTreeMap<u64, u64>>,
+    /// The tables that this node has written since the last refresh of their statistics.
+    pub stale_tables: StaleTables,
     planted: OnceLock<PlantedSqlBug>,
 }
 
@@ -120,7 +119,7 @@ impl NodeRuntime {
             neutral_env: Env::detached(Arc::clone(&env)),
             jobs: JobRegistry::new(kv.clone(), Arc::clone(&config.timer), Arc::clone(&env)),
             env,
-            changed_rows: Mutex::default(),
+            stale_tables: StaleTables::default(),
             planted: OnceLock::new(),
             catalog: Catalog::new(
                 kv.clone(),
@@ -203,13 +202,6 @@ impl NodeRuntime {
     /// Returns a number for a private view of the catalog that no other view has.
     pub(crate) fn next_view_number(&self) -> u64 {
         self.views.fetch_add(1, Ordering::Relaxed)
-    }
-
-    /// Counts written rows towards the next refresh.
-    pub fn count_changed_rows(&self, table: &TableDesc, rows: u64) {
-        if table.has_automatic_statistics() {
-            *self.changed_rows.lock().entry(table.id).or_default() += rows;
-        }
     }
 
     pub fn count_auto_retry(&self) {

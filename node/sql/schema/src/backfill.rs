@@ -141,7 +141,7 @@ impl SchemaChanger {
             job.record.next_key.clear();
         }
         // The planner needs statistics for the new index.
-        self.node.count_changed_rows(table, job.record.done);
+        self.node.stale_tables.count(table, job.record.done);
         Ok(())
     }
 
@@ -165,7 +165,7 @@ impl SchemaChanger {
                     let chunk =
                         self.run_chunk(&mut ctx, &rules, &span, self.node.limits.backfill_rows);
                     let (rows, next) = Box::pin(chunk).await?;
-                    self.node.count_changed_rows(table, rows);
+                    self.node.stale_tables.count(table, rows);
                     span.start = next;
                 }
             }

@@ -78,6 +78,7 @@ pub use gc::DeletionRunner;
 pub use job_runner::SchemaChangeRunner;
 pub use rename::{Renamed, rename_in_defaults, rename_table};
 pub use retention::is_placed;
+pub use statistics::Analysis;
 pub use topology::REGION;
 pub use truncate::truncated_tables;
 pub use wait::CatalogWait;

@@ -1,27 +1,43 @@
 //! Table statistics: ANALYZE, and their automatic refresh.
 //!
-//! A collection reads the whole table in chunks, without a common snapshot and without waiting for
-//! locks. The number of distinct values is estimated from their smallest hashes, and their
+//! A collection reads the whole table in chunks, without a common snapshot. Like any read, it waits
+//! for intents. The number of distinct values is estimated from their smallest hashes, and their
 //! distribution from a sample, both in constant memory.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use crdb_keys::layout;
-use crdb_kv::{ReadOptions, TxnOptions};
-use crdb_proto::kv::WaitPolicy;
+use crdb_keys::encoding::next_key;
+use crdb_keys::{Key, Span, layout};
+use crdb_kv::{ReadOptions, TxnError, TxnOptions};
 use crdb_settings::{AUTOMATIC_STATISTICS, CLUSTER_VERSION, Version};
 use crdb_sql_catalog::distribution::Sample;
 use crdb_sql_catalog::elements::{ColumnStatistics, Statistics};
 use crdb_sql_catalog::encoding::{RowDecoder, is_key_type};
-use crdb_sql_catalog::{DescState, TableDesc};
+use crdb_sql_catalog::{CatalogData, DescState, TableDesc};
 use crdb_sql_runtime::activity::CancelFlag;
 use crdb_sql_runtime::kv::{Batch, Reply, txn_error};
+use crdb_sql_runtime::stale_tables::Staleness;
 use crdb_sql_runtime::yield_budget::YieldBudget;
 use crdb_value::{Datum, Result};
 
 use super::SchemaChanger;
 use super::change::{Change, Decision};
+
+/// The outcome of an attempt to analyze a table.
+#[derive(PartialEq, Eq)]
+pub enum Analysis {
+    Stored,
+    /// The table has an intent at this key, or else a table lock or a new primary index.
+    Blocked(Option<Key>),
+}
+
+/// The result of a read, or the key of the intent that has blocked it.
+type Unblocked<T> = std::result::Result<T, Key>;
+
+fn is_locked(catalog: &CatalogData, table: &TableDesc) -> bool {
+    catalog.locks().any(|lock| lock.is_on(table.id))
+}
 
 /// A k-minimum-values sketch of a column.
 #[derive(Clone, Default)]
@@ -60,33 +76,70 @@ impl SchemaChanger {
     /// calls it every few seconds.
     pub async fn refresh_statistics(&self) -> Result<()> {
         let catalog = self.node.catalog().pin().await?.data();
+        let (limits, stale) = (&self.node.limits, &self.node.stale_tables);
         let mut due = Vec::new();
-        self.node.changed_rows.lock().retain(|id, changed| {
-            let Some(table) = catalog.table_by_id(*id) else { return false };
+        for (id, staleness) in stale.take() {
+            let Some(table) = catalog.table_by_id(id) else { continue };
             let rows = table.elements.statistics.as_ref().map_or(0, |it| it.rows);
-            let is_due = *changed >= self.node.limits.statistics_changed_rows + rows / 5;
-            due.extend(is_due.then_some(table));
-            !is_due
-        });
-        for table in due.into_iter().filter(|_| self.node.settings.get(AUTOMATIC_STATISTICS)) {
-            self.analyze_table(table, &CancelFlag::new()).await?;
+            let is_changed = staleness.changed_rows >= limits.statistics_changed_rows + rows / 5;
+            if !is_changed && !staleness.is_requested || is_locked(&catalog, table) {
+                stale.add(id, staleness);
+            } else if staleness.is_requested || self.node.settings.get(AUTOMATIC_STATISTICS) {
+                due.push((table, staleness));
+            }
         }
+        let mut result = Ok(());
+        for (table, staleness) in due {
+            result = result.and(self.refresh_table(table, staleness).await);
+        }
+        result
+    }
+
+    /// Refreshes the statistics of a table, or leaves it for the next time if it is blocked.
+    async fn refresh_table(&self, table: &TableDesc, mut staleness: Staleness) -> Result<()> {
+        let options =
+            ReadOptions { lock_timeout: self.node.limits.job_lock_timeout, ..Default::default() };
+        // Without this, each attempt would read the table up to the intent again.
+        let is_blocked = match &staleness.blocked_at {
+            Some(key) => {
+                let span = Span::new(key.clone(), next_key(key));
+                self.read_page(&span, options).await?.is_err()
+            }
+            None => false,
+        };
+        if !is_blocked {
+            match self.analyze_table(table, options, &CancelFlag::new()).await? {
+                Analysis::Stored => return Ok(()),
+                Analysis::Blocked(key) => staleness.blocked_at = key,
+            }
+        }
+        self.node.stale_tables.add(table.id, staleness);
         Ok(())
     }
 
-    /// Collects and stores the statistics of a table.
-    pub async fn analyze_table(&self, table: &TableDesc, cancel: &CancelFlag) -> Result<()> {
-        let statistics = self.collect_statistics(table, cancel).await?;
+    /// Collects and stores the statistics of a table. `options` limit the waits for intents.
+    pub async fn analyze_table(
+        &self,
+        table: &TableDesc,
+        options: ReadOptions,
+        cancel: &CancelFlag,
+    ) -> Result<Analysis> {
+        let statistics = match self.collect_statistics(table, options, cancel).await? {
+            Ok(statistics) => statistics,
+            Err(key) => return Ok(Analysis::Blocked(Some(key))),
+        };
         let store = self.change_catalog(|snapshot, _| {
             // The holder of a lock may be the session that runs ANALYZE.
-            let is_locked = snapshot.locks().any(|lock| lock.is_on(table.id));
+            if is_locked(snapshot, table) {
+                return Ok(Decision::Done(Analysis::Blocked(None)));
+            }
             let is_same = |it: &TableDesc| {
-                it.primary.id == table.primary.id && it.state != DescState::Dropping && !is_locked
+                it.primary.id == table.primary.id && it.state != DescState::Dropping
             };
             let Some(mut table) =
                 snapshot.table_by_id(table.id).map(|it| TableDesc::clone(it)).filter(is_same)
             else {
-                return Ok(Decision::Done(()));
+                return Ok(Decision::Done(Analysis::Blocked(None)));
             };
             let mut statistics = statistics.clone();
             // The bounds of a histogram are values, and the catalog is stored in every region.
@@ -102,16 +155,17 @@ impl SchemaChanger {
             table.elements.statistics = Some(statistics);
             let mut change = Change::new(snapshot);
             change.put_table(&table);
-            Ok(Decision::Publish(change, ()))
+            Ok(Decision::Publish(change, Analysis::Stored))
         });
-        store.await.map(drop)
+        Ok(store.await?.0)
     }
 
     async fn collect_statistics(
         &self,
         table: &TableDesc,
+        options: ReadOptions,
         cancel: &CancelFlag,
-    ) -> Result<Statistics> {
+    ) -> Result<Unblocked<Statistics>> {
         let wanted: Vec<bool> =
             table.columns.iter().map(|column| is_key_type(column.spec.ty)).collect();
         let (decoder, size) = (RowDecoder::new(table, &wanted), self.node.limits.statistics_hashes);
@@ -122,20 +176,11 @@ impl SchemaChanger {
         let mut budget = YieldBudget::new(&self.node, cancel);
         let mut spans = vec![layout::index_span(table.id, table.primary.id)];
         while let Some(span) = spans.pop() {
-            let mut batch = Batch::new();
-            batch.scan(&span, self.node.limits.scan_rows, self.node.limits.scan_bytes, false);
-            let mut txn = self.node.txns.begin(TxnOptions {
-                read_only: true,
-                implicit: true,
-                ..TxnOptions::default()
-            });
-            let options =
-                ReadOptions { wait_policy: WaitPolicy::WaitSkip, ..ReadOptions::default() };
-            let read = txn.read(batch.into_requests(), options).await;
-            txn.rollback().await;
-            for pair in
-                (Reply { responses: read.map_err(txn_error)? }).page(0)?.into_rows(&mut spans)
-            {
+            let reply = match self.read_page(&span, options).await? {
+                Ok(reply) => reply,
+                Err(key) => return Ok(Err(key)),
+            };
+            for pair in { reply }.page(0)?.into_rows(&mut spans) {
                 budget.spend().await?;
                 decoder.decode_into(&mut row, &pair.key, &pair.value)?;
                 sketches.iter_mut().zip(&row).for_each(|(sketch, value)| sketch.add(value, size));
@@ -153,7 +198,22 @@ impl SchemaChanger {
                 distribution: sample.distribution(at, &self.node.limits),
             }));
         }
-        Ok(Statistics { rows, collected_nanos: self.node.clock.wall_nanos(), columns })
+        Ok(Ok(Statistics { rows, collected_nanos: self.node.clock.wall_nanos(), columns }))
+    }
+
+    /// Reads the first rows of a span in a transaction of their own.
+    async fn read_page(&self, span: &Span, options: ReadOptions) -> Result<Unblocked<Reply>> {
+        let mut batch = Batch::new();
+        batch.scan(span, self.node.limits.scan_rows, self.node.limits.scan_bytes, false);
+        let read_only = TxnOptions { read_only: true, implicit: true, ..TxnOptions::default() };
+        let mut txn = self.node.txns.begin(read_only);
+        let read = txn.read(batch.into_requests(), options).await;
+        txn.rollback().await;
+        match read {
+            Ok(responses) => Ok(Ok(Reply { responses })),
+            Err(TxnError::LockConflict { key, .. }) => Ok(Err(key)),
+            Err(error) => Err(txn_error(error)),
+        }
     }
 
     /// Lists the positions of the `wanted` columns that get a distribution.

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use crdb_kv::ReadOptions;
+use crdb_proto::kv::WaitPolicy;
 use crdb_settings::{Dialect, Version};
 use crdb_sql_catalog::{Access, Identity, Need, Object, TableDesc, TableName, undefined_index};
 use crdb_sql_plan::analyze::{
@@ -9,7 +11,7 @@ use crdb_sql_plan::analyze::{
     with_primary_key,
 };
 use crdb_sql_runtime::catalog_cache::Snapshot;
-use crdb_sql_schema::{ElementName, SchemaStatement, resolve_role};
+use crdb_sql_schema::{Analysis, ElementName, SchemaStatement, resolve_role};
 use crdb_sqlfront::ast::{DropBehavior, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, SqlError, SqlState};
@@ -440,7 +442,8 @@ impl Session {
         node.schema.rewrite_table(&statement, &name, &new_key, Some(&placement)).await
     }
 
-    /// Runs ANALYZE. It is not part of the open transaction.
+    /// Runs ANALYZE. It is not part of the open transaction, so it sees none of its changes, and
+    /// must not wait for its locks or for others that do.
     pub(super) async fn analyze_tables(
         &mut self,
         names: &[ast::ObjectName],
@@ -469,10 +472,29 @@ impl Session {
             let own = catalog.tables(database.id).filter(|it| owns(it.id) && is_seen(it.schema));
             tables.extend(own);
         }
+        let has_changes = self.txn.as_ref().is_some_and(|open| {
+            open.schema.is_some() || open.kv.as_ref().is_some_and(crdb_kv::Txn::has_writes)
+        });
+        let (wait_policy, stale) = match self.txn {
+            Some(_) => (WaitPolicy::WaitError, &self.info.effects.stale_tables),
+            None => (WaitPolicy::WaitBlock, &node.runtime.stale_tables),
+        };
+        let (options, mut notices) =
+            (ReadOptions { wait_policy, ..Default::default() }, Vec::new());
         for table in tables {
-            node.schema.analyze_table(table, cancel).await?;
+            let is_stored =
+                node.schema.analyze_table(table, options, cancel).await? == Analysis::Stored;
+            if !is_stored {
+                notices.push(format!(
+                    "\"{}\" is locked by a transaction, and will be analyzed after it",
+                    table.name
+                ));
+            }
+            if !is_stored || has_changes {
+                stale.request(table.id);
+            }
         }
-        Ok(tagged("ANALYZE"))
+        Ok(with_notices("ANALYZE", notices))
     }
 }
 

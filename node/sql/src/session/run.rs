@@ -63,6 +63,7 @@ impl Session {
             let mut kv_slot = Some(kv);
             let error = match run.plan(&plan, &mut kv_slot, None).await {
                 Ok(PlanResult::Complete(mut result)) => {
+                    self.info.report_stale_tables(true);
                     result.columns.clone_from(&prepared.columns);
                     return Ok(Execution::Complete(result));
                 }
@@ -82,6 +83,7 @@ impl Session {
                 kv.rollback().await;
             }
             drop(pin);
+            self.info.report_stale_tables(false);
             if !is_retryable(&error) {
                 return Err(error);
             }

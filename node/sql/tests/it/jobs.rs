@@ -329,8 +329,61 @@ fn a_load_in_a_transaction_refreshes_the_statistics_after_its_commit() {
         refresh();
         block_on(rows(&mut session, end));
         refresh();
-        let plan = block_on(rows(&mut session, "EXPLAIN SELECT * FROM t"));
-        let estimate = plan.iter().find_map(|it| it.trim().strip_prefix("estimated row count: "));
-        assert_eq!(estimate, expected, "{end}");
+        assert_eq!(analyzed_rows(&mut session, "t").as_deref(), expected, "{end}");
     }
+}
+
+fn analyzed_rows(session: &mut Session, table: &str) -> Option<String> {
+    let plan = block_on(rows(session, &format!("EXPLAIN SELECT * FROM {table}")));
+    plan.iter().find_map(|it| it.trim().strip_prefix("estimated row count: ")).map(str::to_owned)
+}
+
+#[test]
+fn a_write_in_with_refreshes_the_statistics() {
+    let cluster = cluster();
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, CREATE));
+    let load = "WITH n AS (INSERT INTO t SELECT i, i FROM generate_series(201, 800) i RETURNING k)
+        SELECT count(*) FROM n";
+    block_on(rows(&mut session, load));
+    block_on(cluster.nodes[0].schema.refresh_statistics()).unwrap();
+    assert_eq!(analyzed_rows(&mut session, "t").as_deref(), Some("800"));
+}
+
+#[test]
+fn analyze_in_a_transaction_neither_waits_for_it_nor_misses_its_rows() {
+    // The rows are buffered, or are intents of a locked table or of another.
+    for change in ["SELECT 1", "ALTER TABLE t ADD z INT", "ALTER TABLE other ADD z INT"] {
+        let cluster = cluster().upgraded();
+        let mut session = cluster.session(0);
+        block_on(rows(&mut session, "SET dialect = postgresql"));
+        for statement in ["BEGIN", "INSERT INTO t VALUES (900, 900)", change, "ANALYZE t", "COMMIT"]
+        {
+            block_on(rows(&mut session, statement));
+        }
+        block_on(cluster.nodes[0].schema.refresh_statistics()).unwrap();
+        assert_eq!(analyzed_rows(&mut session, "t").as_deref(), Some("201"), "{change}");
+    }
+}
+
+#[test]
+fn an_open_transaction_delays_only_the_statistics_of_its_tables() {
+    let cluster = cluster().upgraded();
+    let (mut session, mut open) = (cluster.session(0), cluster.session(0));
+    let refresh = || block_on(cluster.nodes[0].schema.refresh_statistics()).unwrap();
+    block_on(rows(&mut session, "CREATE TABLE u (k INT PRIMARY KEY)"));
+    block_on(rows(&mut session, "ANALYZE t; ANALYZE u"));
+    block_on(rows(&mut session, "INSERT INTO t SELECT i, i FROM generate_series(201, 800) i"));
+    block_on(rows(&mut session, "INSERT INTO u SELECT generate_series(1, 600)"));
+    // The schema change turns the buffered row into an intent.
+    let change = "BEGIN; INSERT INTO t VALUES (900, 900); ALTER TABLE other ADD z INT";
+    block_on(rows(&mut open, "SET dialect = postgresql"));
+    block_on(rows(&mut open, change));
+    refresh();
+    refresh();
+    let mut counts = || ["t", "u"].map(|it| analyzed_rows(&mut session, it).unwrap());
+    assert_eq!(counts(), ["200", "600"]);
+    block_on(rows(&mut open, "COMMIT"));
+    refresh();
+    assert_eq!(counts(), ["801", "600"]);
 }

@@ -137,7 +137,7 @@ async fn write_parts(ctx: &mut ExecCtx<'_>, parts: &mut [(&WriteRules, StagedRow
                     new.len()
                 }
             };
-            ctx.info.count_changed_rows(&target.table, count as u64, ctx.txn.autocommit);
+            ctx.info.effects.stale_tables.count(&target.table, count as u64);
             // Only the rules of this part know the tables that its actions reach.
             actions.push((*rules, std::mem::take(&mut ctx.foreign_keys.actions)));
         }

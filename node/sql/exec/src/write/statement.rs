@@ -58,6 +58,6 @@ async fn write(
     if commits {
         commit_statement(ctx, Some(&rules.target.table), &outcome.unchecked).await?;
     }
-    ctx.info.count_changed_rows(&rules.target.table, outcome.count as u64, ctx.txn.autocommit);
+    ctx.info.effects.stale_tables.count(&rules.target.table, outcome.count as u64);
     Ok(outcome)
 }
