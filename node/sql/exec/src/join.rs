@@ -66,7 +66,7 @@ impl<'p> JoinOp<'p> {
     pub(super) fn new(join: &'p Join, build: BuildFn) -> Self {
         let right = build(&join.right);
         let lookup = match &join.strategy {
-            JoinStrategy::Lookup { slot, keys } => Some(Lookup::Slot(*slot, keys)),
+            JoinStrategy::Lookup { slot, keys, .. } => Some(Lookup::Slot(*slot, keys)),
             _ => as_full_scan(&right)
                 .filter(|scan| scan.lock.is_some() && !join.kind.keeps_right())
                 .and_then(|scan| KeyLookup::new(scan, join.keys.iter().map(|(_, r)| r)))
@@ -231,7 +231,13 @@ impl<'p> JoinOp<'p> {
 
     /// Returns the left rows for the next lookup. Under a LIMIT the batches start small and grow.
     async fn next_left_batch(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Vec<Row>> {
-        let wanted = ctx.rows_wanted.max(self.looked_up.saturating_mul(2));
+        let wanted = match (&self.join.strategy, ctx.rows_wanted) {
+            (JoinStrategy::Lookup { fan_out, .. }, wanted @ ..usize::MAX) => {
+                wanted.div_ceil(fan_out.get())
+            }
+            (_, wanted) => wanted,
+        };
+        let wanted = wanted.max(self.looked_up.saturating_mul(2));
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while rows.len() < wanted.min(ctx.limits.lookup_join_rows)
             && bytes < ctx.limits.lookup_bytes

@@ -1,5 +1,7 @@
 //! The construction of the physical joins for the path that the search has chosen.
 
+use std::num::NonZeroUsize;
+
 use crdb_sql_expr::Expr;
 use crdb_value::{Result, SqlError};
 
@@ -16,6 +18,12 @@ use crate::physical::{HashFallback, Join, JoinKind, JoinStrategy, MergeKey, Plan
 /// The share of a hash join's cost that lookups may spend before it takes over. It is below 1,
 /// because an estimate that is exceeded at all is usually exceeded by far.
 const FALLBACK_SHARE: f64 = 0.25;
+
+/// Rounds an estimate down.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
+fn count(estimate: f64) -> usize {
+    estimate as usize
+}
 
 fn missing_plan_error() -> SqlError {
     SqlError::internal("a join order names a plan that does not exist")
@@ -71,7 +79,7 @@ impl Search<'_, '_, '_> {
             joined |= 1 << next;
             planned = self.join(
                 planned,
-                (next, method),
+                (next, method, rows),
                 &step,
                 &self.live_columns(first, joined, &step),
             )?;
@@ -105,11 +113,11 @@ impl Search<'_, '_, '_> {
         columns
     }
 
-    /// Joins an input to `left`, and keeps the `live` columns.
+    /// Joins an input to `left` for an estimated `rows` results, and keeps the `live` columns.
     fn join(
         &mut self,
         left: Planned,
-        (next, method): (usize, Method),
+        (next, method, rows): (usize, Method, f64),
         step: &Step,
         live: &ColumnSet,
     ) -> Result<Planned> {
@@ -155,7 +163,11 @@ impl Search<'_, '_, '_> {
             }
         }
         parts.strategy = match source {
-            Some(MatchSource::Batch(slot)) => JoinStrategy::Lookup { slot: *slot, keys: looked_up },
+            Some(MatchSource::Batch(slot)) => {
+                let fan_out = NonZeroUsize::new(count(rows / parts.left.rows.max(1.0)));
+                let fan_out = fan_out.unwrap_or(NonZeroUsize::MIN);
+                JoinStrategy::Lookup { slot: *slot, keys: looked_up, fan_out }
+            }
             Some(MatchSource::Row(row)) => JoinStrategy::Apply(positions(&parts.left.layout, row)?),
             None => parts.merge_keys().map_or(JoinStrategy::Hash, JoinStrategy::Merge),
         };
@@ -185,8 +197,7 @@ impl Search<'_, '_, '_> {
             MatchSource::Batch(_) => FALLBACK_SHARE * work(whole) / work(lookup),
             MatchSource::Row(_) => whole.cost.work,
         };
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
-        let after = (after as usize).max(self.optimizer.settings.limits.lookup_join_keys_min);
+        let after = count(after).max(self.optimizer.settings.limits.lookup_join_keys_min);
         let whole = (node.has_statistics() && !node.has_locks()).then(|| whole.clone())?;
         Some(HashFallback { after, right: whole.select(&lookup.layout).ok()?.plan })
     }

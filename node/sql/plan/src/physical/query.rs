@@ -1,5 +1,6 @@
 //! The operators of a query.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use crdb_sql_catalog::VirtualDesc;
@@ -113,8 +114,9 @@ pub enum JoinStrategy {
     /// Reads both sides in the order of these keys.
     Merge(Vec<MergeKey>),
     /// Runs the right side for each batch of left rows. It finds their values of the join's `keys`
-    /// with these indexes in `slot`.
-    Lookup { slot: usize, keys: Vec<usize> },
+    /// with these indexes in `slot`. `fan_out` is the estimated number of results for a left row,
+    /// rounded down.
+    Lookup { slot: usize, keys: Vec<usize>, fan_out: NonZeroUsize },
     /// Runs the right side for each left row, with these columns of it as the nearest outer row.
     /// Only its fallback uses the join's `keys`.
     Apply(Vec<usize>),

@@ -43,6 +43,16 @@ const QUERIES: &[(u64, &str)] = &[
         "SELECT * FROM orders o LEFT JOIN customers c ON c.id = o.customer
           ORDER BY o.created DESC, o.id DESC LIMIT 10",
     ),
+    (12, "SELECT * FROM orders o JOIN customers c ON c.id = o.customer ORDER BY c.email LIMIT 10"),
+    (
+        12,
+        "SELECT * FROM customers c LEFT JOIN orders o ON c.id = o.customer ORDER BY c.id LIMIT 10",
+    ),
+    (
+        16,
+        "SELECT * FROM customers c JOIN orders o ON c.id = o.customer
+          JOIN items i ON i.order_id = o.id ORDER BY c.id DESC LIMIT 10",
+    ),
     (10, "SELECT id FROM orders ORDER BY shipped LIMIT 10"),
     (
         20,
