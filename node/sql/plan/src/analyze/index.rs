@@ -25,7 +25,7 @@ use super::names::{column_id, generated_name};
 use super::raw::{Raw, Typed, lower};
 use super::scope::{Clause, stored_scope};
 use crate::physical::{IndexHint, IndexPlan, Scan};
-use crate::rewrite::simplified;
+use crate::rewrite::{is_test, simplified};
 
 /// The two places of an expression in an index, as errors name them.
 pub(super) const INDEX_EXPRESSION: &str = "index expression";
@@ -186,7 +186,7 @@ impl Analyzer<'_> {
                         .expr,
                 )
             };
-            let expressions = index
+            let expressions: Vec<Expr> = index
                 .key
                 .iter()
                 .filter_map(|part| part.expression.as_ref())
@@ -198,10 +198,12 @@ impl Analyzer<'_> {
                 .map(|text| self.index_predicate(table, &parse_stored(text)?, false))
                 .transpose()?;
             let layout = IndexLayout::new(table, index, &partitions);
+            let conditions = simplified(predicate.clone());
             plans.push(Arc::new(IndexPlan {
                 layout,
+                tests: boolean_tests(&expressions, &conditions),
                 expressions,
-                conditions: simplified(predicate.clone()),
+                conditions,
                 predicate,
                 partitions,
             }));
@@ -339,6 +341,17 @@ impl Analyzer<'_> {
         part.type_oid = ty.oid();
         Ok(())
     }
+}
+
+/// Returns [`IndexPlan::tests`] for the expressions of a key and the conjuncts of a predicate.
+fn boolean_tests(key: &[Expr], predicate: &[Expr]) -> Vec<(Expr, Vec<Expr>)> {
+    let tested = predicate.iter().filter_map(|it| match it {
+        Expr::IsNull(e, true) => Some(&**e),
+        _ => None,
+    });
+    let tests = key.iter().chain(tested).filter(|it| is_test(it));
+    let tests = tests.flat_map(|it| [it.clone(), Expr::Not(Box::new(it.clone()))]);
+    tests.map(|it| (it.clone(), simplified([it]))).collect()
 }
 
 fn check_key_type(ty: SqlType) -> Result<()> {

@@ -19,6 +19,7 @@ use crate::physical::{
     Access, ConditionUse, Constraint, IndexHint, IndexPlan, KeyLookup, KeySpace, Plan, Scan,
     ScanOrder, implies,
 };
+use crate::rewrite::is_test;
 
 /// The maximum number of OR branches that are read through separate indexes.
 const UNION_BRANCHES: usize = 64;
@@ -33,6 +34,9 @@ const SMALL_TABLE_ROWS: f64 = 100.0;
 const SMALL_TABLE_SHARE: f64 = 0.05;
 /// The assumed share of rows in a partial index, at most.
 const PARTIAL_SHARE: f64 = 0.1;
+/// The assumed share of rows with one value of an indexed boolean expression, at most. There are no
+/// statistics on it, and such an index serves to find the rare value.
+const TEST_SHARE: f64 = 0.01;
 
 /// One way to read a table. Its expressions have positions.
 struct Candidate {
@@ -68,7 +72,10 @@ fn usable_indexes(scan: &Scan, conditions: &[Expr]) -> Vec<Option<Arc<IndexPlan>
         None => [None].into_iter().chain(scan.indexes.iter().cloned().map(Some)).collect(),
     };
     indexes.retain(|index| {
-        index.iter().flat_map(|it| &it.conditions).all(|it| implies(conditions, it))
+        index.as_ref().is_none_or(|index| {
+            let tests = index.passed_tests(conditions);
+            index.conditions.iter().all(|it| implies(conditions, it) || implies(&tests, it))
+        })
     });
     indexes
 }
@@ -189,6 +196,12 @@ impl Selection<'_> {
         let share: f64 = self.share(
             narrowing.filter(|(it, _)| !matches!(it, Expr::InSlot { .. })).map(|(it, _)| it),
         );
+        let has_test = index.is_some_and(|it| {
+            let key = space.key();
+            let mut fixed = key.iter().take(scan.constraint.equal_columns());
+            !it.tests.is_empty() && fixed.any(is_test)
+        });
+        let share = if has_test { share.min(TEST_SHARE) } else { share };
         let is_small = table_rows(&scan.table) < SMALL_TABLE_ROWS && !scan.constraint.is_full();
         let share = if is_small { share * SMALL_TABLE_SHARE } else { share };
         // A point lookup reads no further key, whatever the statistics say.
@@ -263,8 +276,14 @@ impl Selection<'_> {
         let mut candidates = Vec::new();
         for index in usable_indexes(self.base, self.conditions) {
             let space = |fans_out| KeySpace { table, index: index.as_deref(), fans_out };
+            let tests = index.as_ref().map_or(Vec::new(), |it| it.passed_tests(self.conditions));
             let constraint = match index {
-                Some(_) => Constraint::new(space(false), points, self.conditions),
+                Some(_) if tests.is_empty() => {
+                    Constraint::new(space(false), points, self.conditions)
+                }
+                Some(_) => {
+                    Constraint::new(space(false), points, &[self.conditions, &tests].concat())
+                }
                 None => primary_constraint(self.base, self.conditions),
             };
             let may_fan_out =

@@ -16,7 +16,9 @@ pub(crate) fn implies(conditions: &[Expr], predicate: &Expr) -> bool {
             }),
             _ => false,
         }),
-        Expr::IsNull(value, true) => conditions.iter().any(|it| rejects_null(it, value)),
+        Expr::IsNull(value, true) => {
+            conditions.iter().any(|it| rejects_null(it, value)) || implies(conditions, value)
+        }
         _ => conditions.iter().any(|condition| is_narrower(condition, predicate)),
     }
 }
@@ -43,11 +45,19 @@ fn comparison(condition: &Expr) -> Option<(&Expr, CmpOp, Vec<Datum>)> {
     };
     Some(match condition {
         Expr::Compare(op, left, right) => match constant(right) {
+            Some(Datum::Bool(other)) if *op == CmpOp::NotEq => {
+                (left, CmpOp::Eq, vec![Datum::Bool(!other)])
+            }
             Some(value) => (left, *op, vec![value]),
             None => (right, op.swapped(), vec![constant(left)?]),
         },
         Expr::InList { expr, list, negated: false } => {
             (expr, CmpOp::Eq, list.iter().map(constant).collect::<Option<_>>()?)
+        }
+        Expr::Quantified { left, op: CmpOp::Eq, array, all: false } => {
+            let Expr::Const(Datum::Array(array)) = &**array else { return None };
+            let values = array.items.iter().filter(|it| !it.is_null());
+            (left, CmpOp::Eq, values.cloned().collect())
         }
         Expr::Column(_) => (condition, CmpOp::Eq, vec![Datum::Bool(true)]),
         Expr::Not(value) => (value, CmpOp::Eq, vec![Datum::Bool(false)]),

@@ -18,7 +18,18 @@ pub struct IndexPlan {
     pub predicate: Option<Expr>,
     /// The conjuncts of `predicate`, simplified like those of a query, so that the two match.
     pub conditions: Vec<Expr>,
+    /// The boolean expressions of the key and their negations, and those that the predicate tests
+    /// for NULL, each with its simplified conjuncts.
+    pub(crate) tests: Vec<(Expr, Vec<Expr>)>,
     pub partitions: Arc<RowPartitions>,
+}
+
+impl IndexPlan {
+    /// Lists the tests that follow from a query's simplified conditions, in the index's own form.
+    pub(crate) fn passed_tests(&self, conditions: &[Expr]) -> Vec<Expr> {
+        let follows = |conjuncts: &[Expr]| conjuncts.iter().all(|it| conditions.contains(it));
+        self.tests.iter().filter(|(_, it)| follows(it)).map(|(test, _)| test.clone()).collect()
+    }
 }
 
 /// The keys of an index: one of several prefixes, followed by the key columns.

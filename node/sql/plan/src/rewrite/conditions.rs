@@ -102,6 +102,9 @@ fn add_negation(condition: Expr, out: &mut Vec<Expr>) {
         Expr::InList { expr, list, negated } => {
             out.push(Expr::InList { expr, list, negated: !negated })
         }
+        Expr::Quantified { left, op, array, all } => {
+            add_conjuncts(Expr::Quantified { left, op: op.negated(), array, all: !all }, out)
+        }
         // An operand that may fail stays with those that guard it.
         Expr::Or(..) if !may_fail(&condition) => {
             condition.or_operands().into_iter().for_each(|it| add_conjuncts(not(it), out))
@@ -115,7 +118,7 @@ fn add_negation(condition: Expr, out: &mut Vec<Expr>) {
 }
 
 /// Whether an expression is a test from which a span may follow, and not just a boolean value.
-fn is_test(e: &Expr) -> bool {
+pub(crate) fn is_test(e: &Expr) -> bool {
     use Expr::{And, Compare, InList, InSlot, IsNull, Not, Or, Quantified};
     match e {
         And(..) | Or(..) | Not(_) => !may_fail(e),

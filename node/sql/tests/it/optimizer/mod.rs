@@ -2,4 +2,5 @@
 
 mod equivalence;
 mod generator;
+mod index_expressions;
 mod rows_read;

@@ -179,6 +179,7 @@ const QUERIES: &[(u64, &str)] = &[
         "SELECT * FROM orders a JOIN orders b ON b.customer = ANY (ARRAY[a.shipped, a.total])
           WHERE a.id = 177",
     ),
+    (3, "SELECT * FROM orders WHERE NOT (id <> ALL (ARRAY[1, 2, 3]))"),
     (2, "SELECT max(id), max(created) FROM orders"),
     (11, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1991 - interval '3 days'"),
     (
@@ -505,38 +506,5 @@ fn an_apply_join_of_each_kind_keeps_its_rows_when_it_becomes_a_hash_join() {
         assert_eq!(block_on(rows(&mut session, &query)), expected, "{query}");
         let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}"))).join("\n");
         assert!(plan.contains("apply join") && plan.contains("switched to a hash join"), "{plan}");
-    }
-}
-
-#[test]
-fn a_query_that_repeats_the_predicate_of_a_partial_index_uses_it() {
-    let cluster = Cluster::new(1).upgraded();
-    let mut session = cluster.session(0);
-    block_on(rows(
-        &mut session,
-        "CREATE TABLE t (id int PRIMARY KEY, a int, b int, d date);
-         INSERT INTO t SELECT n, n % 2, n, date '2020-01-01' + n FROM generate_series(1, 500) n",
-    ));
-    for predicate in [
-        "a = 1 AND b < 4 OR a = 1 AND b = 9",
-        "b = 1 OR (b = 2 OR b > 499)",
-        "d < timestamp '2020-01-04 12:00'",
-        "NOT (b > 3)",
-        "NOT (b > 3 OR a IS NULL)",
-        "NOT (b > 2 AND b < 500)",
-        "(b < 4) = true",
-    ] {
-        let query = format!("SELECT id FROM t WHERE {predicate} ORDER BY id");
-        let expected = block_on(rows(&mut session, &query));
-        block_on(rows(&mut session, &format!("CREATE UNIQUE INDEX i ON t (b) WHERE {predicate}")));
-        assert_eq!(block_on(rows(&mut session, &query)), expected, "{query}");
-        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
-        assert!(plan.iter().any(|it| it.ends_with("t@i (partial index)")), "{query}: {plan:#?}");
-        let insert = format!(
-            "INSERT INTO t SELECT 0, a, b, d FROM t WHERE id = 1
-             ON CONFLICT (b) WHERE {predicate} DO NOTHING RETURNING id"
-        );
-        assert!(block_on(rows(&mut session, &insert)).is_empty(), "{insert}");
-        block_on(rows(&mut session, "DROP INDEX i CASCADE"));
     }
 }
