@@ -37,9 +37,19 @@ async fn transfer(
     let to = (from + rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
     let amount = rng.random_range(1..20);
     run(session, &format!("BEGIN ISOLATION LEVEL {isolation}")).await?;
+    // A scan reads before it locks, so it can meet a conflict, also during a replay.
+    let id = if rng.random() { "id" } else { "id + 0" };
+    // These results are the same in every replay.
+    if rng.random() {
+        for (account, change) in [(from, -amount), (to, amount)] {
+            let set = format!("UPDATE accounts SET balance = balance + {change}");
+            run(session, &format!("{set} WHERE {id} = {account}")).await?;
+        }
+        return run(session, "COMMIT").await.map(drop);
+    }
     // Under READ COMMITTED, only locked rows stay as they were read.
     let lock = if isolation == "SERIALIZABLE" { "" } else { " FOR UPDATE" };
-    let read = |account| format!("SELECT balance FROM accounts WHERE id = {account}{lock}");
+    let read = |account| format!("SELECT balance FROM accounts WHERE {id} = {account}{lock}");
     let from_balance = number(&run(session, &read(from)).await?.rows);
     let to_balance = number(&run(session, &read(to)).await?.rows);
     if rng.random_range(0..3) == 0 {
