@@ -99,8 +99,8 @@ fn add_negation(condition: Expr, out: &mut Vec<Expr>) {
         Expr::Const(value) => {
             add_conjuncts(Expr::Const(Datum::Bool(value == Datum::Bool(false))), out)
         }
-        Expr::InList { expr, list, negated } => {
-            out.push(Expr::InList { expr, list, negated: !negated })
+        Expr::InList { expr, list, negated: true } => {
+            out.push(Expr::InList { expr, list, negated: false })
         }
         Expr::Quantified { left, op, array, all } => {
             add_conjuncts(Expr::Quantified { left, op: op.negated(), array, all: !all }, out)
