@@ -37,6 +37,8 @@ const PARTIAL_SHARE: f64 = 0.1;
 /// The assumed share of rows with one value of an indexed boolean expression, at most. There are no
 /// statistics on it, and such an index serves to find the rare value.
 const TEST_SHARE: f64 = 0.01;
+/// The share of the rows outside a filter's range that a scan under LIMIT is assumed to read.
+const CORRELATED_SHARE: f64 = 0.25;
 
 /// One way to read a table. Its expressions have positions.
 struct Candidate {
@@ -60,6 +62,14 @@ impl Candidate {
         let work = self.search + (seeks + lookups) * SEEK + if is_point { 0.0 } else { entries };
         let stages = 1 + u8::from(self.scan.is_index_join() || self.search > 0.0);
         (work, f64::from(stages) + (seeks + lookups) / KEYS_PER_ROUND_TRIP)
+    }
+
+    /// Returns the expected cost of the rows that a scan for `rows` matches reads before the first.
+    /// Ids and times tend to grow together, so a range of one lies at one place in another's order.
+    fn correlation_cost(&self, rows: f64) -> f64 {
+        let is_bound = |e: &Expr| matches!(e, Expr::Compare(op, ..) if !matches!(op, CmpOp::Eq | CmpOp::NotEq));
+        let has_range = self.scan.filter.iter().flat_map(Expr::and_operands).any(is_bound);
+        if has_range { CORRELATED_SHARE * (self.entries - rows).max(0.0) } else { 0.0 }
     }
 }
 
@@ -392,13 +402,9 @@ impl Optimizer<'_> {
             let work = work + rows * fraction * lock;
             // The region does not count here: a scan must not read more rows, in more regions, to
             // save the second round trip of an index join.
-            (
-                work + round_trips * LOCAL_ROUND_TRIP + goal.sort_cost(rows, sorted).total(),
-                it,
-                fraction,
-                work,
-                round_trips,
-            )
+            let cost = work + round_trips * LOCAL_ROUND_TRIP + goal.sort_cost(rows, sorted).total();
+            let risk = if fraction < 1.0 { it.correlation_cost(rows) } else { 0.0 };
+            (cost + risk, it, fraction, work, round_trips)
         });
         let (_, Candidate { mut scan, mut order, .. }, fraction, work, round_trips) =
             costed.min_by(|a, b| a.0.total_cmp(&b.0)).ok_or_else(hint_error)?;

@@ -27,6 +27,8 @@ const REORDER_PENALTY: f64 = 1.05;
 /// The factor on the cost of reading all of a former subquery without statistics. Its table may be
 /// far larger than assumed, while lookups cost about what the subquery did.
 const GUESS_PENALTY: f64 = 20.0;
+/// The assumed probability that the rows of one parent are adjacent in the order of a scan.
+const CLUSTERED_SHARE: f64 = 0.5;
 
 /// The algorithm of a step.
 #[derive(Clone, Copy)]
@@ -148,9 +150,27 @@ impl Search<'_, '_, '_> {
         let total = |path: &Path| {
             let sorted = self.starts.get(path.start).map_or(0, |it| it.sorted);
             (path.cost + self.goal.sort_cost(path.rows, sorted)).total()
+                + self.clustering_cost(path)
         };
         let best = paths.into_iter().flatten().min_by(|a, b| total(a).total_cmp(&total(b)));
         best.ok_or_else(|| SqlError::internal("the inputs of a join have no valid order"))
+    }
+
+    /// Returns the expected cost of the rows that a pipeline reads before its first match. If it
+    /// keeps only the rows of a few parents, these may lie together, and far from its beginning.
+    fn clustering_cost(&self, path: &Path) -> f64 {
+        let Some(start) = self.starts.get(path.start).filter(|it| it.planned.fraction < 1.0) else {
+            return 0.0;
+        };
+        let Some(Some(whole)) = self.whole.get(start.input) else { return 0.0 };
+        let links = self.graph.conditions.iter().filter(|it| it.inputs & 1 << start.input != 0);
+        let linked = links.fold(0, |all: Inputs, it| all | it.inputs) & !(1 << start.input);
+        let parents = self.graph.inputs.iter().enumerate().filter(|(at, it)| {
+            linked & 1 << at != 0 && matches!(it.kind(), JoinKind::Inner | JoinKind::Semi)
+        });
+        let clusters = parents.map(|(_, it)| it.rows).fold(f64::INFINITY, f64::min);
+        let dropped = (1.0 - path.rows / start.planned.rows.max(1.0)).max(0.0);
+        CLUSTERED_SHARE * whole.cost.work * dropped / (clusters + 1.0)
     }
 
     /// Plans an input as the first, if it can be. That of a semi join first loses its duplicates.

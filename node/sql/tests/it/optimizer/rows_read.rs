@@ -180,6 +180,8 @@ const QUERIES: &[(u64, &str)] = &[
           WHERE a.id = 177",
     ),
     (3, "SELECT * FROM orders WHERE NOT (id <> ALL (ARRAY[1, 2, 3]))"),
+    (101, "SELECT * FROM orders WHERE id BETWEEN 100 AND 200 ORDER BY created DESC LIMIT 1"),
+    (40, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1960 ORDER BY id LIMIT 1"),
     (2, "SELECT max(id), max(created) FROM orders"),
     (11, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1991 - interval '3 days'"),
     (
@@ -506,5 +508,32 @@ fn an_apply_join_of_each_kind_keeps_its_rows_when_it_becomes_a_hash_join() {
         assert_eq!(block_on(rows(&mut session, &query)), expected, "{query}");
         let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}"))).join("\n");
         assert!(plan.contains("apply join") && plan.contains("switched to a hash join"), "{plan}");
+    }
+}
+
+#[test]
+fn a_limit_does_not_scan_a_table_for_the_children_of_one_parent() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE parents (id int PRIMARY KEY, slug text NOT NULL UNIQUE);
+         CREATE TABLE events (id int PRIMARY KEY, parent int NOT NULL, v int, INDEX (parent));
+         CREATE TABLE keyed (parent int, id int, v int, PRIMARY KEY (parent, id));
+         INSERT INTO parents SELECT n, 'p' || n FROM generate_series(0, 100) n;
+         INSERT INTO events SELECT n, n / 40, n FROM generate_series(0, 3999) n;
+         INSERT INTO keyed SELECT parent, id, v FROM events; ANALYZE",
+    ));
+    for (table, slug) in [("events", "p99"), ("events", "p100"), ("keyed", "p99")] {
+        let join = format!("FROM parents p JOIN {table} e ON parent = p.id WHERE slug = '{slug}'");
+        for query in [
+            format!("SELECT e.* {join} ORDER BY e.id LIMIT 2"),
+            format!("SELECT e.* {join} LIMIT 1"),
+            format!("SELECT min(e.id) {join}"),
+            format!("SELECT EXISTS (SELECT {join})"),
+        ] {
+            let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+            assert!(total(&plan, "rows read") <= 120, "{query}: {plan:#?}");
+        }
     }
 }
