@@ -170,6 +170,12 @@ impl WriteBuffer {
         self.entries.get(key).map(Entry::newest)
     }
 
+    /// Lists the keys of a span that have a write above `sequence`.
+    pub(crate) fn keys_written_after(&self, sequence: u32, start: &[u8], end: &[u8]) -> Vec<Bytes> {
+        let is_newer = |entry: &Entry| entry.writes.last().is_some_and(|(at, _)| *at > sequence);
+        self.range(start, end).filter(|(_, it)| is_newer(it)).map(|(key, _)| key.clone()).collect()
+    }
+
     /// Whether a key of the span was written.
     pub(crate) fn has_write_in(&self, start: &[u8], end: &[u8]) -> bool {
         start < end && self.range(start, end).next().is_some()

@@ -2,17 +2,18 @@
 
 use bytes::Bytes;
 use crdb_keys::Timestamp;
+use crdb_keys::encoding::next_key;
 use crdb_proto::abort;
 use crdb_proto::kv::{
-    BatchHeader, BatchRequest, BatchResponse, GetResponse, LockStrength, Request, Response,
-    Routing, ScanRequest, ScanResponse, TxnStatus, WaitPolicy, request, response,
+    BatchHeader, BatchRequest, BatchResponse, GetResponse, Isolation, LockStrength, Request,
+    Response, Routing, ScanRequest, ScanResponse, Span, TxnStatus, WaitPolicy, request, response,
 };
 use crdb_storage::evaluate::RECORD_WINDOW;
 
 use super::coordinator::{Txn, after, millis};
 use super::error::{RetryCause, TxnError, aborted};
 use super::metrics::add;
-use super::options::ReadOptions;
+use super::options::{ReadOptions, SavepointId};
 use crate::batch_splitter::row_bytes;
 use crate::{PlantedTxnBug, SendError, recovery};
 
@@ -332,6 +333,45 @@ impl Txn {
         };
         self.record_error(&error);
         Err(error)
+    }
+
+    /// Checks under READ COMMITTED that the locked keys had not changed by the latest snapshot, or
+    /// only those with buffered writes after a savepoint. After a lost lock they may have, and a
+    /// statement may then have seen two versions of a row, so the transaction fails.
+    pub async fn validate_locks(
+        &mut self,
+        written_after: Option<SavepointId>,
+    ) -> Result<(), TxnError> {
+        if self.options.isolation != Isolation::ReadCommitted || self.buffer.is_empty() {
+            return Ok(());
+        }
+        let written = |span: &Span, savepoint: SavepointId| {
+            let end =
+                if span.end.is_empty() { next_key(&span.start).into() } else { span.end.clone() };
+            self.buffer.keys_written_after(savepoint.sequence, &span.start, &end)
+        };
+        let (at, mut requests) = (self.write_timestamp(), Vec::new());
+        for mut validate in self.refresher.validation_requests(at) {
+            if let Some(savepoint) = written_after {
+                let keys = validate.spans.iter().flat_map(|span| written(span, savepoint));
+                validate.spans = keys.map(|start| Span { start, end: Bytes::new() }).collect();
+            }
+            if !validate.spans.is_empty() {
+                requests.push(Request { kind: Some(request::Kind::Validate(validate)) });
+            }
+        }
+        if requests.is_empty() {
+            return Ok(());
+        }
+        let error = match self.validate(requests, at).await {
+            Ok(()) => return Ok(()),
+            Err(SendError::ReadConflict { .. }) => {
+                let reason = "a row has changed since the transaction locked it".to_owned();
+                TxnError::Retry { cause: RetryCause::Aborted(reason) }
+            }
+            Err(error) => error.into(),
+        };
+        Err(self.fail(error))
     }
 
     /// Refreshes the reads to `timestamp`. Returns `false` if any of them has changed.

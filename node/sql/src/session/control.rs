@@ -387,8 +387,8 @@ impl Session {
                 // The client has seen an error, which a replay could not verify.
                 open.log = None;
             }
-            let vars = open.rollback_to(name).await?;
-            open.log_step(LogStep::RollbackTo(name.to_owned()));
+            let vars = open.rollback_to(name).await.map_err(|it| self.end_retries(it))?;
+            self.open_transaction()?.log_step(LogStep::RollbackTo(name.to_owned()));
             vars
         };
         self.info.effects.locks.release_unused().await;

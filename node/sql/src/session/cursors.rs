@@ -86,7 +86,7 @@ impl Session {
             let query = shared.0.lock().take().ok_or_else(|| failed_cursor(name))?;
             match Box::pin(query.detach(&mut open.kv)).await {
                 Ok(detached) => *shared = detached,
-                Err(error) => return Err(self.after_first_rows(error)),
+                Err(error) => return Err(self.end_retries(error)),
             }
             cancel.check()?;
         }
@@ -102,7 +102,7 @@ impl Session {
             Some(open) => query.next(&mut open.kv).await,
             None => query.next(&mut None).await,
         };
-        let batch = batch.map_err(|error| self.after_first_rows(error))?;
+        let batch = batch.map_err(|error| self.end_retries(error))?;
         let cursor = self.cursors.get(name)?;
         match batch {
             Some(batch) => {

@@ -166,7 +166,7 @@ impl Session {
             }
             Err(error) => {
                 self.audit_refusal(&error);
-                let error = self.after_first_rows(error);
+                let error = self.end_retries(error);
                 self.fail().await;
                 Err(error)
             }
@@ -194,8 +194,8 @@ impl Session {
         }
     }
 
-    /// Turns a retryable error into 40001, because the client has already received rows.
-    pub(super) fn after_first_rows(&mut self, error: SqlError) -> SqlError {
+    /// Turns a retryable error into 40001, where a retry is impossible, as after rows were sent.
+    pub(super) fn end_retries(&mut self, error: SqlError) -> SqlError {
         if !is_retryable(&error) {
             return error;
         }

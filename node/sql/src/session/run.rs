@@ -6,8 +6,9 @@ use std::sync::Arc;
 use crdb_kv::AsOf;
 use crdb_proto::kv::Isolation;
 use crdb_sql_catalog::denied;
-use crdb_sql_plan::physical::{CachedPlan, PlanTables, Prepared, StatementPlan};
+use crdb_sql_plan::physical::{CachedPlan, Plan, PlanTables, Prepared, StatementPlan};
 use crdb_sql_runtime::catalog_cache::Snapshot;
+use crdb_sql_runtime::kv::txn_error;
 use crdb_sql_schema::DeadlockCheck;
 use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 use futures::FutureExt as _;
@@ -186,8 +187,12 @@ impl Session {
                 Ok(Execution::Partial(result, rest))
             }
             (Err(error), Some(mark)) if error.retry == Some(Retry::Conflict) => {
-                kv.rollback_to(mark).await.map_err(crdb_sql_runtime::kv::txn_error)?;
+                kv.rollback_to(mark).await.map_err(txn_error)?;
                 kv.release(mark);
+                Err(error)
+            }
+            (Err(error), Some(_)) if may_stem_from_lost_lock(&error, &plan.statement) => {
+                Box::pin(kv.validate_locks(None)).await.map_err(txn_error)?;
                 Err(error)
             }
             (Err(error), _) => Err(error),
@@ -218,7 +223,7 @@ impl Session {
         self.buffer_results(cancel).await?;
         let open = self.open_transaction()?;
         if let Some(kv) = open.txn_if_begun() {
-            kv.refresh_to_present().await.map_err(crdb_sql_runtime::kv::txn_error)?;
+            kv.refresh_to_present().await.map_err(txn_error)?;
         }
         open.read_version = Some(version);
         Ok(())
@@ -401,4 +406,11 @@ pub(super) fn read_only_error(what: &str) -> SqlError {
         SqlState::READ_ONLY_TRANSACTION,
         format!("cannot execute {what} in a read-only transaction"),
     )
+}
+
+/// Whether an error may come from reading two versions of one row.
+fn may_stem_from_lost_lock(error: &SqlError, statement: &StatementPlan) -> bool {
+    let inserts_values = matches!(statement, StatementPlan::Insert(insert)
+        if matches!(insert.query.root, Plan::Values(_)));
+    error.code == SqlState::CARDINALITY || error.code.0.starts_with("23") && !inserts_values
 }

@@ -36,6 +36,7 @@ use crdb_sql_expr::Vars;
 use crdb_sql_plan::physical::Prepared;
 use crdb_sql_runtime::activity::TxnInfo;
 use crdb_sql_runtime::catalog_cache::{Snapshot, TablePin};
+use crdb_sql_runtime::kv::txn_error;
 use crdb_sql_runtime::schema_txn::{SchemaTxn, Staged};
 use crdb_sql_schema::TxnChanger;
 use crdb_value::{Datum, Retry, Row, SqlError, SqlState};
@@ -457,7 +458,9 @@ impl OpenTxn {
         }
         if let Some(id) = id {
             let kv = self.txn_if_begun().ok_or_else(no_transaction)?;
-            kv.rollback_to(id).await.map_err(crdb_sql_runtime::kv::txn_error)?;
+            // The commit will not validate the undone writes, which later reads may have relied on.
+            Box::pin(kv.validate_locks(Some(id))).await.map_err(txn_error)?;
+            kv.rollback_to(id).await.map_err(txn_error)?;
             kv.unlock_since(id).await;
         }
         self.savepoints.truncate(at + 1);

@@ -124,7 +124,7 @@ fn script(name: &str) {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testscripts/transactions");
     let input = std::fs::read_to_string(dir.join(format!("{name}.sql"))).expect("the script");
     let cluster = Cluster::new(3);
-    let cluster = if name.starts_with("ddl") || name == "deferred_locks" {
+    let cluster = if name.starts_with("ddl") || name.ends_with("_locks") {
         cluster.upgraded()
     } else {
         cluster
