@@ -198,9 +198,13 @@ impl<'n> Graph<'n> {
             }
             _ => (&[][..], node),
         };
+        // A filter on the result of an outer join, or of a former subquery, is a guard too.
+        let guards = is_fallible && !filter.is_empty();
         let is_fallible = is_fallible || filter.iter().any(may_fail);
         match below {
-            Node::Join(join) if is_fallible && join.is_guard() => self.add_input(node, None),
+            Node::Join(join) if guards || is_fallible && join.is_guard() => {
+                self.add_input(node, None)
+            }
             Node::Join(join) if *room > 0 && is_reorderable(join) => {
                 *room -= 1;
                 self.add_join(join, conditions, room, is_fallible);

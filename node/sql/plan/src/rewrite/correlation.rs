@@ -96,13 +96,18 @@ impl<'a> Decorrelator<'a> {
         if node.subplans().iter().any(|it| it.node.reads_any(&self.outer)) {
             return None;
         }
+        let below = pulled.len();
         maybe_grow(|| match node {
             Node::Unary(Op::Filter(conditions), input) => {
                 self.pull_up(input, pulled)?;
-                self.take_correlated(conditions, pulled);
+                self.take_correlated(conditions, pulled, below);
                 Some(())
             }
             Node::Unary(op, _) if self.is_correlated(op) => None,
+            // It would also be computed for the rows that the pulled conditions reject.
+            Node::Unary(Op::Compute(columns), _) if columns.iter().any(|(_, e)| may_fail(e)) => {
+                None
+            }
             Node::Unary(Op::Compute(_) | Op::Apply(_), input) => self.pull_up(input, pulled),
             Node::Unary(Op::Aggregate(aggregate), input) if !aggregate.groups.is_empty() => {
                 let mut own = Vec::new();
@@ -115,7 +120,7 @@ impl<'a> Decorrelator<'a> {
                 self.pull_up(&mut join.left, pulled)?;
                 if join.kind == JoinKind::Inner {
                     self.pull_up(&mut join.right, pulled)?;
-                    self.take_correlated(&mut join.conditions, pulled);
+                    self.take_correlated(&mut join.conditions, pulled, below);
                     return Some(());
                 }
                 let stays = join.right.reads_any(&self.outer)
@@ -126,8 +131,9 @@ impl<'a> Decorrelator<'a> {
         })
     }
 
-    fn take_correlated(&self, conditions: &mut Vec<Expr>, pulled: &mut Vec<Expr>) {
-        let mut guard: Option<Expr> = None;
+    /// The `pulled` conditions from the index `below` on come from the input, and guard these.
+    fn take_correlated(&self, conditions: &mut Vec<Expr>, pulled: &mut Vec<Expr>, below: usize) {
+        let mut guard = Expr::all_of(pulled.iter().skip(below).cloned());
         for condition in std::mem::take(conditions) {
             let has_own_failure =
                 || condition.any(&mut |part| !self.reads_outer(part) && may_fail(part));

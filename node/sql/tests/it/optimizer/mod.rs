@@ -2,5 +2,6 @@
 
 mod equivalence;
 mod generator;
+mod guards;
 mod index_expressions;
 mod rows_read;

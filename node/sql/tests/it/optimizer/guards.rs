@@ -1,0 +1,39 @@
+//! Expressions that may fail stay behind the WHERE clause of the view or subquery that they read.
+
+use crate::harness::{Cluster, block_on, rows};
+
+#[test]
+fn a_cast_sees_only_the_rows_of_its_view_or_subquery() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE attr (id int PRIMARY KEY, k int, val text); CREATE TABLE ok (id int PRIMARY KEY);
+         CREATE TABLE own (id int PRIMARY KEY, k int);
+         INSERT INTO attr VALUES (1, 10, '10'), (2, 2, 'x'); INSERT INTO ok VALUES (1);
+         INSERT INTO own VALUES (10, 0);
+         CREATE VIEW counted AS SELECT * FROM attr WHERE (SELECT count(*) FROM ok WHERE ok.id = attr.id) > 0;
+         CREATE VIEW unmatched AS SELECT attr.* FROM attr LEFT JOIN own ON own.id = attr.id * 5
+             WHERE own.id IS NULL",
+    ));
+    let mut queries = Vec::new();
+    for subquery in [
+        "(SELECT val::int e FROM attr a WHERE a.k = o.id) y WHERE e > 1",
+        "(SELECT val FROM attr a WHERE a.k = o.id) y WHERE val::int > 1",
+        "(SELECT val FROM attr a WHERE a.k = o.id) y JOIN ok ON val::int > ok.id",
+    ] {
+        queries.push(format!("SELECT count(*) FROM own o WHERE EXISTS (SELECT FROM {subquery})"));
+    }
+    for view in ["counted", "unmatched"] {
+        queries.push(format!("SELECT count(*) FROM own JOIN {view} v ON v.val::int = own.id"));
+        queries.push(format!(
+            "SELECT count(*) FROM {view} v WHERE NOT EXISTS (SELECT FROM ok WHERE ok.id = v.val::int)"
+        ));
+    }
+    for _with_statistics in [false, true] {
+        for query in &queries {
+            assert_eq!(block_on(rows(&mut session, query)), ["1"], "{query}");
+        }
+        block_on(rows(&mut session, "ANALYZE"));
+    }
+}
