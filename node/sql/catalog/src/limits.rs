@@ -142,6 +142,8 @@ crdb_settings::limits! {
         /// The number of keys that a lookup join, or of rows that an apply join, reads at least
         /// before it becomes a hash join.
         pub lookup_join_keys_min: usize = 10_000, min 1;
+        /// The number of rows that a plan under LIMIT reads at least before another replaces it.
+        pub limit_fallback_rows_min: usize = 200, min 1;
         /// The smallest row limit of a scan request to another region under a LIMIT.
         pub remote_scan_rows: u64 = 500, min 1;
         /// The size of the rows of a spilled subquery that one test for membership reads.

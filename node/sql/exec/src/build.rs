@@ -10,6 +10,7 @@ use super::count::CountOp;
 use super::expand::ExpandOp;
 use super::hash_aggregate::HashAggregateOp;
 use super::join::JoinOp;
+use super::limit_fallback::FallbackOp;
 use super::merge::MergeOp;
 use super::op::Op;
 use super::recursive::RecursiveOp;
@@ -64,8 +65,12 @@ fn build_node(plan: &Plan) -> Op<'_> {
         Plan::Merge { inputs, keys } => {
             Op::new(SortedMergeOp::new(inputs.each_ref().map(build), keys))
         }
-        Plan::Limit { input, limit, offset } => {
-            Op::new(LimitOp::new(build(input), limit.as_ref(), offset.as_ref()))
+        Plan::Limit { input, limit, offset, fallback } => {
+            let input = match fallback {
+                Some(fallback) => Op::new(FallbackOp::new(input, fallback, build)),
+                None => build(input),
+            };
+            Op::new(LimitOp::new(input, limit.as_ref(), offset.as_ref()))
         }
         Plan::Lock { input, targets } => Op::new(LockOp::new(build(input), targets)),
         Plan::Distinct { input, on, is_streaming } => match is_streaming {

@@ -24,6 +24,15 @@ use super::txn::StatementTxn;
 /// The key of a cached scan: its plan node, its spans and its row limit.
 pub(super) type ScanKey = (usize, Vec<Span>, Option<u64>);
 
+/// The number of rows read after which a scan ends early. See `limit_fallback`.
+pub(super) struct ScanBudget {
+    /// The address of the scan's plan node.
+    pub(super) scan: usize,
+    /// The statement's count of rows read at which it ends.
+    pub(super) until: u64,
+    pub(super) is_spent: bool,
+}
+
 /// The execution state that all operators of a statement share.
 pub struct ExecCtx<'a> {
     pub info: &'a SessionInfo,
@@ -43,6 +52,7 @@ pub struct ExecCtx<'a> {
     /// The number of rows that the LIMITs above the running operator still need, at least 1. An
     /// operator with side effects computes no more in one batch, and a scan starts with that many.
     pub(super) rows_wanted: usize,
+    pub(super) scan_budget: Option<ScanBudget>,
     /// The bytes that operators hold. An operator may reset this to an earlier value without
     /// updating `account`, which catches up at the next reservation.
     pub(super) memory: usize,
@@ -104,6 +114,7 @@ impl<'a> ExecCtx<'a> {
             outer: Vec::new(),
             slots: Vec::new(),
             rows_wanted: usize::MAX,
+            scan_budget: None,
             memory: 0,
             held: HeldTotal::default(),
             account: Account::new(&info.memory, &info.node.limits),

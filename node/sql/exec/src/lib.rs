@@ -21,6 +21,7 @@ mod group;
 mod hash_aggregate;
 mod hash_filter;
 mod join;
+mod limit_fallback;
 mod merge;
 mod nested;
 mod op;

@@ -406,9 +406,10 @@ impl Optimizer<'_> {
             let risk = if fraction < 1.0 { it.correlation_cost(rows) } else { 0.0 };
             (cost + risk, it, fraction, work, round_trips)
         });
-        let (_, Candidate { mut scan, mut order, .. }, fraction, work, round_trips) =
+        let (_, Candidate { mut scan, mut order, entries, .. }, fraction, work, round_trips) =
             costed.min_by(|a, b| a.0.total_cmp(&b.0)).ok_or_else(hint_error)?;
         self.note_index_choice(&scan, &conditions);
+        scan.estimated_keys = entries;
         let has_statistics = scan.table.elements.statistics.is_some();
         let round_trip =
             if scan.is_remote && has_statistics { REMOTE_ROUND_TRIP } else { LOCAL_ROUND_TRIP };

@@ -68,3 +68,9 @@ impl AddAssign for Cost {
 pub(super) fn float(count: impl TryInto<u64>) -> f64 {
     count.try_into().unwrap_or(0) as f64
 }
+
+/// Rounds an estimate down.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
+pub(super) fn count(estimate: f64) -> usize {
+    estimate as usize
+}

@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use crdb_sql_expr::Expr;
 use crdb_value::{Result, SqlError};
 
-use super::cost::BUFFER;
+use super::cost::{BUFFER, count};
 use super::graph::{Inputs, Step};
 use super::optimizer::Optimizer;
 use super::order::RowOrder;
@@ -18,12 +18,6 @@ use crate::physical::{HashFallback, Join, JoinKind, JoinStrategy, MergeKey, Plan
 /// The share of a hash join's cost that lookups may spend before it takes over. It is below 1,
 /// because an estimate that is exceeded at all is usually exceeded by far.
 const FALLBACK_SHARE: f64 = 0.25;
-
-/// Rounds an estimate down.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
-fn count(estimate: f64) -> usize {
-    estimate as usize
-}
 
 fn missing_plan_error() -> SqlError {
     SqlError::internal("a join order names a plan that does not exist")

@@ -21,6 +21,7 @@ mod cardinality;
 mod cost;
 mod graph;
 mod join;
+mod limit_fallback;
 mod locks;
 mod operators;
 mod optimizer;

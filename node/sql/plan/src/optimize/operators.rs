@@ -200,6 +200,10 @@ impl Optimizer<'_> {
             None => 1.0,
         };
         let mut planned = self.plan(input, Goal { order: &[], fraction, ..goal })?;
+        let mut fallback = None;
+        if fraction < 1.0 {
+            (planned, fallback) = self.with_fallback(planned, input, goal.needed)?;
+        }
         planned.rows =
             limit.map_or(planned.rows, |it| planned.rows.min(self.estimator.count(it).max(1.0)));
         let [limit, offset] = [limit, offset].map(|it| it.map(|e| self.bind(e, &[])).transpose());
@@ -209,7 +213,7 @@ impl Optimizer<'_> {
         }
         Ok(Planned {
             fraction: 1.0,
-            ..planned.then(0.0, |input| Plan::Limit { input, limit, offset })
+            ..planned.then(0.0, |input| Plan::Limit { input, limit, offset, fallback })
         })
     }
 
@@ -291,7 +295,8 @@ impl Optimizer<'_> {
 /// Returns a plan with the same layout that never runs its input.
 pub(super) fn without_rows(planned: Planned) -> Planned {
     let limit = Some(Expr::Const(Datum::Int(0)));
-    let planned = planned.then(0.0, |input| Plan::Limit { input, limit, offset: None });
+    let planned =
+        planned.then(0.0, |input| Plan::Limit { input, limit, offset: None, fallback: None });
     Planned { rows: 1.0, cost: Cost::default(), ..planned }
 }
 

@@ -290,7 +290,15 @@ impl<'a> Explainer<'a> {
             Plan::Sort { input, keys, presorted } => over("incremental sort", &[input])
                 .with("keys", format!("{}, {presorted} presorted", keys.len())),
             Plan::Merge { inputs, .. } => over("union all (ordered)", &inputs.each_ref()),
-            Plan::Limit { input, .. } => over("limit", &[input]),
+            Plan::Limit { input, fallback, .. } => {
+                let mut limit = over("limit", &[input]);
+                let fallback = fallback.as_ref().map(|it| &it.input).filter(|it| self.has_run(it));
+                limit.inputs.extend(fallback.map(|plan| {
+                    let input = self.plan(plan, ParentWork::Limit);
+                    Operator::new("switched to a plan for all matches", vec![input])
+                }));
+                limit
+            }
             Plan::Lock { input, targets } => {
                 let tables = Vec::from_iter(targets.iter().map(|it| it.scan.table.name.as_str()));
                 over("lock rows", &[input]).with("tables", tables.join(", "))
@@ -330,10 +338,7 @@ impl<'a> Explainer<'a> {
         };
         let right = Self { lookup_slot, ..self }.plan(&join.right, ParentWork::Nothing);
         let mut inputs = vec![self.plan(&join.left, ParentWork::Nothing), right];
-        let has_run = |plan: &&Plan| {
-            self.profile.is_some_and(|(it, _)| it.rows.contains_key(&plan.address()))
-        };
-        let fallback = join.fallback.as_ref().map(|it| &it.right).filter(has_run);
+        let fallback = join.fallback.as_ref().map(|it| &it.right).filter(|it| self.has_run(it));
         inputs.extend(fallback.map(|plan| {
             Operator::new("switched to a hash join", vec![self.plan(plan, ParentWork::Nothing)])
         }));
@@ -341,6 +346,10 @@ impl<'a> Explainer<'a> {
             join.subquery_filter.iter().flat_map(|(items, _)| items).filter_map(|it| it.plan());
         inputs.extend(subqueries.map(|plan| self.plan(plan, ParentWork::Nothing)));
         Operator::new(name, inputs)
+    }
+
+    fn has_run(&self, plan: &Plan) -> bool {
+        self.profile.is_some_and(|(it, _)| it.rows.contains_key(&plan.address()))
     }
 
     fn scan(self, scan: &Scan, parent: ParentWork) -> Operator {

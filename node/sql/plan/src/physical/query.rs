@@ -106,6 +106,15 @@ pub struct HashFallback {
     pub right: Plan,
 }
 
+/// The plan that replaces the input of a LIMIT if its scan does not stop as early as estimated.
+#[derive(Clone, Debug)]
+pub struct LimitFallback {
+    /// The number of rows that are read before it takes over.
+    pub after: usize,
+    /// The same rows with the same columns, from a plan for all of them.
+    pub input: Plan,
+}
+
 /// The algorithm of a join. Each returns the matches in the order of the left rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JoinStrategy {
@@ -321,6 +330,7 @@ pub enum Plan {
         input: Box<Plan>,
         limit: Option<Expr>,
         offset: Option<Expr>,
+        fallback: Option<Box<LimitFallback>>,
     },
     /// Locks the table rows from which each input row was made, as it is asked for.
     Lock {
@@ -367,6 +377,26 @@ pub enum Plan {
         input: Box<Plan>,
         items: Vec<ApplyItem>,
     },
+}
+
+impl Plan {
+    /// Returns the scan whose rows stream through this plan, so that it stops under a LIMIT.
+    pub fn driving_scan(&self) -> Option<&Scan> {
+        let mut plan = self;
+        loop {
+            plan = match plan {
+                Self::Scan(scan) => return Some(scan),
+                Self::Join(join) if !join.kind.keeps_right() => &join.left,
+                Self::Filter { input, .. }
+                | Self::Project { input, .. }
+                | Self::Apply { input, .. }
+                | Self::Aggregate { input, grouping: Grouping::Streaming, .. }
+                | Self::Distinct { input, .. }
+                | Self::Sort { input, presorted: 1.., .. } => input,
+                _ => return None,
+            };
+        }
+    }
 }
 
 /// A SHOW statement in FROM.

@@ -87,6 +87,8 @@ pub struct Scan {
     pub is_remote: bool,
     /// The estimated number of rows, if the table has statistics.
     pub(crate) estimated_rows: Option<f64>,
+    /// The estimated number of keys in its spans.
+    pub(crate) estimated_keys: f64,
 }
 
 impl Scan {
@@ -114,6 +116,7 @@ impl Scan {
             is_repeated: false,
             is_remote: false,
             estimated_rows: None,
+            estimated_keys: 0.0,
         }
     }
 

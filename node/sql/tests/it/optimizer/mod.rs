@@ -4,4 +4,5 @@ mod equivalence;
 mod generator;
 mod guards;
 mod index_expressions;
+mod limit_fallback;
 mod rows_read;
