@@ -133,12 +133,23 @@ pub(crate) struct Join {
     pub(crate) is_lateral: bool,
     /// Whether the right side was written as a correlated subquery.
     pub(crate) is_decorrelated: bool,
+    /// Whether it was an outer join, until a condition on its result made it an inner one.
+    pub(crate) is_reduced: bool,
 }
 
 impl Join {
     pub(crate) fn new(kind: JoinKind, left: Node, right: Node, conditions: Vec<Expr>) -> Self {
-        let (subquery_filter, mark, is_lateral, is_decorrelated) = (None, None, false, false);
-        Self { kind, left, right, conditions, subquery_filter, mark, is_lateral, is_decorrelated }
+        Self {
+            kind,
+            left,
+            right,
+            conditions,
+            subquery_filter: None,
+            mark: None,
+            is_lateral: false,
+            is_decorrelated: false,
+            is_reduced: false,
+        }
     }
 
     /// Whether it stands for a condition with a subquery, which guards the expressions above it.

@@ -199,7 +199,8 @@ impl<'n> Graph<'n> {
             _ => (&[][..], node),
         };
         // A filter on the result of an outer join, or of a former subquery, is a guard too.
-        let guards = is_fallible && !filter.is_empty();
+        let is_reduced = matches!(below, Node::Join(join) if join.is_reduced);
+        let guards = is_fallible && (is_reduced || !filter.is_empty());
         let is_fallible = is_fallible || filter.iter().any(may_fail);
         match below {
             Node::Join(join) if guards || is_fallible && join.is_guard() => {

@@ -34,7 +34,7 @@ pub(super) fn reduce_join(join: &mut Join, conditions: &[&Expr]) {
         mirror_join(join);
     }
     if join.kind == JoinKind::Left && rejects(&join.right) {
-        join.kind = JoinKind::Inner;
+        (join.kind, join.is_reduced) = (JoinKind::Inner, true);
     }
 }
 

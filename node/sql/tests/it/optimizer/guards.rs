@@ -14,7 +14,9 @@ fn a_cast_sees_only_the_rows_of_its_view_or_subquery() {
          INSERT INTO own VALUES (10, 0);
          CREATE VIEW counted AS SELECT * FROM attr WHERE (SELECT count(*) FROM ok WHERE ok.id = attr.id) > 0;
          CREATE VIEW unmatched AS SELECT attr.* FROM attr LEFT JOIN own ON own.id = attr.id * 5
-             WHERE own.id IS NULL",
+             WHERE own.id IS NULL;
+         CREATE VIEW matched AS SELECT attr.* FROM attr LEFT JOIN ok ON ok.id = attr.id
+             WHERE ok.id IS NOT NULL",
     ));
     let mut queries = Vec::new();
     for subquery in [
@@ -30,6 +32,9 @@ fn a_cast_sees_only_the_rows_of_its_view_or_subquery() {
             "SELECT count(*) FROM {view} v WHERE NOT EXISTS (SELECT FROM ok WHERE ok.id = v.val::int)"
         ));
     }
+    queries.push("SELECT count(*) FROM own JOIN matched v ON v.val::int = own.id".to_owned());
+    let unowned = "NOT EXISTS (SELECT FROM own WHERE own.id = v.val::int)";
+    queries.push(format!("SELECT 1 + count(*) FROM matched v WHERE {unowned}"));
     for _with_statistics in [false, true] {
         for query in &queries {
             assert_eq!(block_on(rows(&mut session, query)), ["1"], "{query}");
