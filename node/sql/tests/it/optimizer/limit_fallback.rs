@@ -1,6 +1,9 @@
 //! The plan that takes over from a scan under LIMIT whose matches lie at its far end.
+#![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
 
 use crdb_sql::Limits;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 
 use crate::harness::{Cluster, block_on, rows};
 
@@ -35,4 +38,49 @@ fn a_scan_that_does_not_stop_early_is_replaced() {
         let read = plan.iter().find_map(|it| it.strip_prefix("total rows read: ")).unwrap();
         assert!(read.parse::<u64>().unwrap() < 4000, "{query}: {plan:#?}");
     }
+}
+
+#[test]
+fn random_pages_are_the_same_after_a_switch() {
+    let seed = crdb_testkit::seed();
+    let mut rng = StdRng::seed_from_u64(seed);
+    let limits = Limits {
+        limit_fallback_rows_min: 1,
+        batch_rows: rng.random_range(1..50),
+        scan_rows: rng.random_range(1..50),
+        ..Limits::default()
+    };
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| local).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, SCHEMA));
+    let mut switches = [0; 3];
+    for kind in (0..3).cycle().take(150) {
+        let tag = rng.random_range(0..20);
+        let (limit, offset) = (rng.random_range(1..4), rng.random_range(0..3));
+        let mut ids = Vec::from_iter(tag * 200..tag * 200 + 200);
+        let direction = if rng.random() { "ASC" } else { "DESC" };
+        let (select, order) = match kind {
+            0 => (format!("at FROM t WHERE tag = {tag}"), "at"),
+            1 => {
+                let join = "t JOIN parents p ON p.id = parent";
+                (format!("at FROM {join} WHERE kind = {tag}"), "at")
+            }
+            // A group that the switch has cut short divides by zero.
+            _ => {
+                ids = Vec::from_iter(tag * 20..tag * 20 + 20);
+                let whole = "GROUP BY parent HAVING 1 / (count(*) / 10) <> 0";
+                (format!("parent FROM t WHERE tag = {tag} {whole}"), "parent")
+            }
+        };
+        if direction == "DESC" {
+            ids.reverse();
+        }
+        let query =
+            format!("SELECT {select} ORDER BY {order} {direction} LIMIT {limit} OFFSET {offset}");
+        let expected = Vec::from_iter(ids.iter().skip(offset).take(limit).map(i32::to_string));
+        assert_eq!(block_on(rows(&mut session, &query)), expected, "seed {seed}: {query}");
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        switches[kind] += plan.iter().filter(|it| it.ends_with("for all matches")).count();
+    }
+    assert!(!switches.contains(&0), "seed {seed}: the switches by kind are {switches:?}");
 }
