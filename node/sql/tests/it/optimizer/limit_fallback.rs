@@ -1,5 +1,4 @@
 //! The plan that takes over from a scan under LIMIT whose matches lie at its far end.
-#![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
 
 use crdb_sql::Limits;
 use rand::rngs::StdRng;
