@@ -44,6 +44,24 @@ CREATE TABLE pgbench_accounts (aid INT NOT NULL, bid INT, abalance INT, filler C
 
 select o.n, p.partstrat, pg_catalog.count(i.inhparent) from pg_catalog.pg_class as c join pg_catalog.pg_namespace as n on (n.oid = c.relnamespace) cross join lateral (select pg_catalog.array_position(pg_catalog.current_schemas(true), n.nspname)) as o(n) left join pg_catalog.pg_partitioned_table as p on (p.partrelid = c.oid) left join pg_catalog.pg_inherits as i on (c.oid = i.inhparent) where c.relname = 'pgbench_accounts' and o.n is not null group by 1, 2 order by 1 asc limit 1
 
+-- An item inside a join reads the items before that join, and the nearest first.
+
+SELECT a.id, g, b.v FROM a, generate_series(1, a.n) g JOIN b ON b.id = 1 AND b.part = g ORDER BY 1, 2
+
+SELECT o.id, (SELECT count(*) FROM a, generate_series(1, n) g JOIN b ON b.id = 3 AND b.part = g) FROM a o ORDER BY 1
+
+SELECT a.id, s.m FROM a LEFT JOIN (b JOIN LATERAL (SELECT a.n * b.part AS m) s ON b.id = 1) ON a.id < 3 ORDER BY 1, 2
+
+SELECT a.id, g, x FROM a, generate_series(1, a.n) g FULL JOIN (VALUES (3)) v (x) ON x = g WHERE a.id < 4 ORDER BY 1, 2
+
+SELECT count(*), sum(s.id) FROM a, b JOIN LATERAL (SELECT id) s ON true
+
+SELECT * FROM a, b JOIN generate_series(1, a.n) g ON g = a.id
+
+SELECT * FROM a, b JOIN (SELECT a.n) s ON true
+
+SELECT * FROM a RIGHT JOIN (b JOIN generate_series(1, a.n) g ON true) ON true
+
 -- Invalid lateral references.
 
 SELECT * FROM a, (SELECT a.id) s

@@ -18,6 +18,7 @@ const QUERIES: &[&str] = &[
     "SELECT at > '2020-01-01 10:00 PST' FROM t",
     "SELECT (k, k) = (SELECT 1, 1) FROM t",
     "SELECT b.k FROM t a, LATERAL (SELECT a.*) b",
+    "SELECT g FROM t, generate_series(1, t.k) g JOIN t u ON u.k = g",
     "SELECT ((SELECT 1) UNION SELECT 1)",
     "SELECT ((SELECT 1) LIMIT 1)",
     "SELECT (VALUES (1))",

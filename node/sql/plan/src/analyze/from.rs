@@ -53,7 +53,7 @@ impl Analyzer<'_> {
             }
             ast::TableExpr::Function(function) => self.table_function(function),
             ast::TableExpr::Show(source) => self.show_source(source),
-            ast::TableExpr::Join(join) => self.join(join),
+            ast::TableExpr::Join(_) => self.from(std::slice::from_ref(e)),
         }
     }
 

@@ -30,6 +30,21 @@ pub(super) fn check_aliases(left: &Scope, right: &Scope) -> Result<()> {
     Ok(())
 }
 
+/// Whether an item of FROM is or contains a function or a LATERAL subquery.
+fn may_read_earlier_items(item: &ast::TableExpr) -> bool {
+    let mut open = vec![item];
+    while let Some(item) = open.pop() {
+        match item {
+            ast::TableExpr::Subquery { lateral: true, .. } | ast::TableExpr::Function(_) => {
+                return true;
+            }
+            ast::TableExpr::Join(join) => open.extend([&join.left, &join.right]),
+            _ => {}
+        }
+    }
+    false
+}
+
 impl Analyzer<'_> {
     /// Plans the cross product of the items of a FROM clause.
     pub(super) fn from(&mut self, members: &[ast::TableExpr]) -> Result<(Node, Scope)> {
@@ -37,51 +52,60 @@ impl Analyzer<'_> {
             return Err(crate::optimize::too_deep_error(self.info.limits.plan_depth));
         }
         let Some((first, others)) = members.split_first() else { return Ok(Default::default()) };
-        let (mut plan, mut scope) = self.table_expr(first)?;
+        let mut earlier = Vec::new();
+        let (mut plan, mut scope) = self.item(first, &mut earlier)?;
         for member in others {
-            let (join, right) = self.cross_join(plan, &mut scope, member)?;
+            let (join, right) = self.cross_join((plan, &mut scope), member, &mut earlier)?;
             plan = join.into();
             scope.columns.extend(right.columns);
         }
         Ok((plan, scope))
     }
 
-    /// Joins an item to `left`, which it may read if it is LATERAL or a function. Returns the join
-    /// and the item's scope.
+    /// Plans an item of FROM. Its functions and LATERAL subqueries, also inside joins, may read the
+    /// `earlier` items, of which the last has precedence.
+    fn item(&mut self, item: &ast::TableExpr, earlier: &mut Vec<Scope>) -> Result<(Node, Scope)> {
+        if let ast::TableExpr::Join(join) = item {
+            return crdb_value::stack::maybe_grow(|| self.join(join, earlier));
+        }
+        if !may_read_earlier_items(item) {
+            return self.table_expr(item);
+        }
+        let (depth, clause) = (self.outer_queries.len(), Clause::Plain("FROM"));
+        let frames = earlier.drain(..).map(|scope| OuterQuery { scope, correlated: false, clause });
+        self.outer_queries.extend(frames);
+        let found = self.table_expr(item);
+        let depth = depth.min(self.outer_queries.len());
+        earlier.extend(self.outer_queries.drain(depth..).map(|frame| frame.scope));
+        found
+    }
+
+    /// Joins an item to `left`. Returns the join and the item's scope.
     fn cross_join(
         &mut self,
-        left: Node,
-        scope: &mut Scope,
+        (left, scope): (Node, &mut Scope),
         member: &ast::TableExpr,
+        earlier: &mut Vec<Scope>,
     ) -> Result<(Join, Scope)> {
-        let may_read_left = matches!(
-            member,
-            ast::TableExpr::Subquery { lateral: true, .. } | ast::TableExpr::Function(_)
-        );
-        if may_read_left {
-            let clause = Clause::Plain("FROM");
-            self.outer_queries.push(OuterQuery {
-                scope: std::mem::take(scope),
-                correlated: false,
-                clause,
-            });
-        }
-        let found = self.table_expr(member);
-        if let Some(frame) = self.outer_queries.pop_if(|_| may_read_left) {
-            *scope = frame.scope;
-        }
+        earlier.push(std::mem::take(scope));
+        let found = self.item(member, earlier);
+        *scope = earlier.pop().unwrap_or_default();
         let (right, right_scope) = found?;
         check_aliases(scope, &right_scope)?;
-        let is_lateral = may_read_left && right.reads_any(&scope.ids().into_iter().collect());
+        let is_lateral =
+            may_read_earlier_items(member) && right.reads_any(&scope.ids().into_iter().collect());
+        if is_lateral && matches!(member, ast::TableExpr::Join(_)) {
+            self.gate("a lateral reference out of a JOIN")?;
+        }
         Ok((
             Join { is_lateral, ..Join::new(JoinKind::Inner, left, right, Vec::new()) },
             right_scope,
         ))
     }
 
-    pub(super) fn join(&mut self, written: &ast::Join) -> Result<(Node, Scope)> {
-        let (left, mut scope) = self.table_expr(&written.left)?;
-        let (mut join, mut right) = self.cross_join(left, &mut scope, &written.right)?;
+    fn join(&mut self, written: &ast::Join, earlier: &mut Vec<Scope>) -> Result<(Node, Scope)> {
+        let (left, mut scope) = self.item(&written.left, earlier)?;
+        let (mut join, mut right) = self.cross_join((left, &mut scope), &written.right, earlier)?;
         join.kind = match written.kind {
             ast::JoinKind::Inner | ast::JoinKind::Cross => JoinKind::Inner,
             ast::JoinKind::Left => JoinKind::Left,
