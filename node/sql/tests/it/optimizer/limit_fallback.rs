@@ -40,6 +40,25 @@ fn a_scan_that_does_not_stop_early_is_replaced() {
 }
 
 #[test]
+fn a_group_that_the_switch_cuts_short_does_not_fail_the_query() {
+    let cluster =
+        Cluster::with(1, (Limits::default(), crdb_kv::Limits::default()), |local| local).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE t (id int PRIMARY KEY, parent int, tag int, INDEX (parent), INDEX (tag));
+         INSERT INTO t SELECT n, CASE WHEN n < 2000 THEN 0 ELSE n END, n % 20
+             FROM generate_series(0, 3999) n; ANALYZE",
+    ));
+    // The first group has 100 matches. With fewer, it divides by zero.
+    let query = "SELECT parent, count(*) FROM t WHERE tag = 3 GROUP BY 1
+        HAVING parent > 0 OR 1 / (count(*) / 100) = 1 ORDER BY 1 LIMIT 1";
+    assert_eq!(block_on(rows(&mut session, query)), ["0 100"]);
+    let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+    assert!(plan.iter().any(|it| it.ends_with("for all matches")), "{plan:#?}");
+}
+
+#[test]
 fn random_pages_are_the_same_after_a_switch() {
     let seed = crdb_testkit::seed();
     let mut rng = StdRng::seed_from_u64(seed);
