@@ -25,3 +25,9 @@ SELECT DISTINCT ON (grp) grp, id FROM p ORDER BY grp, id DESC
 SELECT max(n) - min(n) AS spread, round(avg(x)::DECIMAL, 2) FROM p
 
 SELECT grp || '!' AS g, sum(n) FROM p GROUP BY g ORDER BY g
+
+-- An output name takes precedence over an outer query's column, unless it is an aggregate.
+
+SELECT (SELECT count(*) FROM (SELECT n % 2 AS a FROM generate_series(1, 3) n GROUP BY a) z) FROM (VALUES (7)) o (a)
+
+SELECT (SELECT count(*) AS a FROM generate_series(1, 3) n GROUP BY a) FROM (VALUES (7)) o (a)

@@ -32,6 +32,7 @@ const QUERIES: &[&str] = &[
     "SELECT f FROM t JOIN (SELECT 1 AS k) x USING (k) GROUP BY k",
     "SELECT to_json(x) FROM (SELECT 1 AS a, 1 AS a) x",
     "SELECT DISTINCT k + (SELECT 1) FROM t ORDER BY k + (SELECT 1)",
+    "SELECT (SELECT n + 1 AS k FROM generate_series(1, 1) n GROUP BY k) FROM t",
     "SELECT (SELECT t.k) FROM t GROUP BY (SELECT t.k)",
     "WITH RECURSIVE a AS (SELECT * FROM b), b AS (SELECT 1 AS n) SELECT * FROM a",
     "SELECT grantee FROM information_schema.column_privileges",

@@ -235,12 +235,16 @@ impl Analyzer<'_> {
         let (mut groups, mut columns) = (Vec::new(), Vec::<Column>::new());
         columns.extend(items.iter().filter(|_| !list.is_empty()).map(|i| i.column.clone()));
         for e in list {
-            // A table column takes precedence over an output name. A number means an output column.
+            // A name means the query's own column, else an output column, else an outer query's.
             let by_number = matches!(e, ast::Expr::Literal(ast::Literal::Number(_), _));
             let typed = if by_number {
                 None
             } else {
                 match self.expr(scope, e, Clause::Plain("GROUP BY")) {
+                    Ok(typed) if is_shadowed(&typed, output_position(e, &columns)?, items) => {
+                        self.gate("an output name in GROUP BY that an outer query also has")?;
+                        None
+                    }
                     Ok(typed) => Some(typed),
                     Err(error) if error.code == SqlState::UNDEFINED_COLUMN => {
                         if output_position(e, &columns)?.is_none() {
@@ -313,6 +317,15 @@ impl Analyzer<'_> {
         }
         Ok(())
     }
+}
+
+/// Whether a name in GROUP BY, which has resolved to `found`, means the output column `at` instead.
+/// One that reads no column of its own query makes the same groups as an outer query's column.
+fn is_shadowed(found: &Typed, at: Option<usize>, items: &[OutputItem]) -> bool {
+    let output = at.and_then(|at| items.get(at)).map(|it| &it.typed.expr);
+    matches!(found.expr, Raw::Outer { .. })
+        && output
+            .is_some_and(|e| !has_aggregate(e) && e.any(&mut |it| matches!(it, Raw::Column(_))))
 }
 
 /// Fails if an ORDER BY name matches output columns that differ from the `chosen` one.
