@@ -39,3 +39,11 @@ SELECT id FROM t WHERE email = 'b';
 SELECT id FROM t WHERE email = 'z';
 
 UPSERT INTO t (id, email) VALUES (21, 'z');
+
+-- A conflict target may use the table's alias.
+
+CREATE TABLE aliased (k INT PRIMARY KEY, name TEXT, live BOOL, UNIQUE INDEX (lower(name)) WHERE live)
+
+INSERT INTO aliased VALUES (1, 'a', true)
+
+INSERT INTO aliased AS x VALUES (2, 'A', true) ON CONFLICT (lower(x.name)) WHERE x.live DO UPDATE SET name = x.name || '!' RETURNING k, name

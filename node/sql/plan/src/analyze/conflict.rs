@@ -35,6 +35,19 @@ pub(super) fn use_arbiter_columns(
     }
 }
 
+/// Returns a part of a conflict target without the table's alias, which an index does not know.
+fn without_alias(e: &ast::Expr, alias: Option<&ast::Ident>) -> ast::Expr {
+    let mut e = e.clone();
+    e.visit(&mut |part: &mut ast::Expr| {
+        if let ast::Expr::Column(column) = part
+            && matches!((column.qualifier(), alias), ([name], Some(alias)) if name.value == alias.value)
+        {
+            column.parts.remove(0);
+        }
+    });
+    e
+}
+
 impl Analyzer<'_> {
     pub(super) fn conflict(
         &mut self,
@@ -109,11 +122,13 @@ impl Analyzer<'_> {
                 (found, SqlError::new(SqlState::UNDEFINED_OBJECT, message))
             }
             Some(ast::ConflictTarget::Index { columns, predicate }) => {
+                let own = |e| without_alias(e, insert.alias.as_ref());
                 let key: Vec<Expr> = columns
                     .iter()
-                    .map(|part| self.conflict_key_part(table, part))
+                    .map(|part| self.conflict_key_part(table, &own(part)))
                     .collect::<Result<_>>()?;
-                let predicate = predicate.as_ref().map(|it| self.index_predicate(table, it, false));
+                let predicate =
+                    predicate.as_ref().map(|it| self.index_predicate(table, &own(it), false));
                 let conditions = simplified(predicate.transpose()?);
                 let is_key = |parts: Vec<Expr>| {
                     parts.iter().all(|it| key.contains(it))
