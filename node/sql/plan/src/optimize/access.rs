@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sql_expr::{CmpOp, Expr, SortKey};
-use crdb_value::{Datum, Result, SqlError, SqlState};
+use crdb_value::{Result, SqlError, SqlState};
 
 use super::cost::{
     BUFFER, Cost, KEYS_PER_ROUND_TRIP, LOCAL_ROUND_TRIP, LOCK, REMOTE_ROUND_TRIP, SEEK, float,
@@ -19,7 +19,7 @@ use crate::physical::{
     Access, ConditionUse, Constraint, IndexHint, IndexPlan, KeyLookup, KeySpace, Plan, Scan,
     ScanOrder, implies,
 };
-use crate::rewrite::is_test;
+use crate::rewrite::{is_contradiction, is_test};
 
 /// The maximum number of OR branches that are read through separate indexes.
 const UNION_BRANCHES: usize = 64;
@@ -413,7 +413,7 @@ impl Optimizer<'_> {
         let has_statistics = scan.table.elements.statistics.is_some();
         let round_trip =
             if scan.is_remote && has_statistics { REMOTE_ROUND_TRIP } else { LOCAL_ROUND_TRIP };
-        let is_empty = conditions.contains(&Expr::Const(Datum::Bool(false)));
+        let is_empty = is_contradiction(&conditions);
         (scan.estimated_rows, scan.conditions) = (has_statistics.then_some(rows), conditions);
         let exprs = order.keys.iter_mut().map(|it| &mut it.expr).chain(&mut order.fixed);
         exprs.for_each(|e| rename(e, &|at| Some(logical.first + at)));

@@ -1,5 +1,7 @@
 //! The simplification of conditions, and the conditions that follow from an OR.
 
+use std::collections::HashMap;
+
 use crdb_sql_expr::{CmpOp, Env, Expr};
 use crdb_value::civil::DAY;
 use crdb_value::datetime::{TS_INFINITY, TS_NEG_INFINITY};
@@ -115,6 +117,26 @@ fn add_negation(condition: Expr, out: &mut Vec<Expr>) {
         }
         other => out.push(Expr::Not(Box::new(other))),
     }
+}
+
+/// Whether conjuncts include false, or equate one column with two different constants.
+pub(crate) fn is_contradiction(conditions: &[Expr]) -> bool {
+    let mut values = HashMap::new();
+    conditions.iter().any(|condition| match condition {
+        Expr::Const(value) => *value == Datum::Bool(false),
+        Expr::Compare(CmpOp::Eq, a, b) => match (&**a, &**b) {
+            (Expr::Column(id), Expr::Const(value)) | (Expr::Const(value), Expr::Column(id)) => {
+                // Values of other types can be equal in more than one form.
+                match (*values.entry(*id).or_insert(value), value) {
+                    (Datum::Int(first), Datum::Int(next)) => first != next,
+                    (Datum::Text(first), Datum::Text(next)) => first != next,
+                    _ => false,
+                }
+            }
+            _ => false,
+        },
+        _ => false,
+    })
 }
 
 /// Whether an expression is a test from which a span may follow, and not just a boolean value.

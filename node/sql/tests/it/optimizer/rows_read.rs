@@ -183,6 +183,8 @@ const QUERIES: &[(u64, &str)] = &[
     (101, "SELECT * FROM orders WHERE id BETWEEN 100 AND 200 ORDER BY created DESC LIMIT 1"),
     (40, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1960 ORDER BY id LIMIT 1"),
     (2, "SELECT max(id), max(created) FROM orders"),
+    (0, "SELECT min(id), max(id) FROM orders WHERE total = 1 AND 2 = total"),
+    (0, "SELECT EXISTS (SELECT FROM orders WHERE status = 'done' AND status = 'open')"),
     (11, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1991 - interval '3 days'"),
     (
         16,
@@ -209,7 +211,7 @@ fn queries_read_few_more_rows_than_they_need() {
     let mut failures = Vec::new();
     for (needed, query) in QUERIES {
         let lines = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
-        if !(1..=3 * needed).contains(&total(&lines, "rows read")) {
+        if !(*needed.min(&1)..=3 * needed).contains(&total(&lines, "rows read")) {
             failures.push(format!("{query}\n{}", lines.join("\n")));
         }
     }
