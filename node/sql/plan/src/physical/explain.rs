@@ -165,7 +165,8 @@ impl<'a> Explainer<'a> {
             _ => Operator::new("statement", operators).json(),
         };
         if let StatementPlan::Query(query) = plan.main() {
-            root.extend([Detail::estimate(query.rows).member()]);
+            let actual = self.actual_rows(query.root.address());
+            root.extend([Detail::estimate(query.rows)].iter().chain(&actual).map(Detail::member));
         }
         let mut object = BTreeMap::from([("Plan".to_owned(), Json::Object(root))]);
         if let Some((profile, micros)) = self.profile {
@@ -232,13 +233,15 @@ impl<'a> Explainer<'a> {
         (1..).zip(slots).filter_map(slot).collect()
     }
 
+    fn actual_rows(self, address: usize) -> Option<Detail> {
+        let rows = self.profile?.0.rows.get(&address)?;
+        Some(Detail::Count("actual row count", "Actual Rows", *rows))
+    }
+
     /// Puts the results of EXPLAIN ANALYZE for a plan node in front of its other details.
     fn profiled(self, mut operator: Operator, address: usize) -> Operator {
         if let Some((profile, _)) = self.profile {
-            let rows = profile
-                .rows
-                .get(&address)
-                .map(|it| Detail::Count("actual row count", "Actual Rows", *it));
+            let rows = self.actual_rows(address);
             let work = Detail::of_work(profile.work.get(&address).copied().unwrap_or_default());
             operator.details.splice(0..0, rows.into_iter().chain(work));
         }
