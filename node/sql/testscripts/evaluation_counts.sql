@@ -37,3 +37,9 @@ SELECT generate_series(1, 'NaN'::numeric)
 SELECT generate_series(1, 2, 'Infinity'::numeric)
 
 UPDATE t SET v = 7 FROM t
+
+-- A random condition of a join is tested once for each pair, and that of a subquery once for each of its rows.
+
+SELECT count(*) BETWEEN 1 AND 199 FROM (VALUES (1)) a (k) JOIN (SELECT 1 FROM generate_series(1, 200)) b (k) ON random() < 0.5 AND a.k = b.k
+
+SELECT count(*) % 200 FROM (SELECT 1 FROM generate_series(1, 20) WHERE random() < 0.5) a (k) JOIN (SELECT 1 FROM generate_series(1, 200)) b (k) USING (k)

@@ -5,7 +5,7 @@ use crdb_value::Datum;
 use crdb_value::stack::maybe_grow;
 
 use super::node::{ColumnId, ColumnSet, Item, ItemKind, Node, Op, Source, TableScan};
-use super::scalar::{definition, equality};
+use super::scalar::{definition, equality, is_repeatable};
 use crate::physical::JoinKind;
 
 impl Item {
@@ -43,7 +43,12 @@ impl Node {
                 Self::Source { source: Source::Shared { is_volatile, .. }, .. } => *is_volatile,
                 node => node.items().iter().any(|it| matches!(it.kind, ItemKind::Call(_))),
             };
-            node.each_expr(&mut |e| found = found || e.is_volatile());
+            let has_only_conditions =
+                matches!(node, Self::Scan(_) | Self::Join(_) | Self::Unary(Op::Filter(_), _));
+            node.each_expr(&mut |e| {
+                found =
+                    found || if has_only_conditions { !is_repeatable(e) } else { e.is_volatile() };
+            });
             found
         })
     }

@@ -138,6 +138,14 @@ pub(crate) fn rejects_nulls(condition: &Expr, is_null: &dyn Fn(ColumnId) -> bool
     }
 }
 
+/// Whether a condition may be tested more or less often than it is written. One that reads the
+/// clock may, because no query can rely on the time at which a row is tested.
+pub(crate) fn is_repeatable(condition: &Expr) -> bool {
+    !condition.any(
+        &mut |part| matches!(part, Expr::Call(f, _) if f.0.volatile && f.0.name != "clock_timestamp"),
+    )
+}
+
 /// Whether an operator can neither fail nor have an effect, whatever its operands.
 fn is_infallible(e: &Expr) -> bool {
     use SqlType::{Bpchar, Float8, Int2, Int4, Int8, Numeric, Text, Varchar};

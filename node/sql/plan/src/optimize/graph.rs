@@ -10,7 +10,7 @@ use crdb_value::stack::maybe_grow;
 
 use super::cardinality::column_of;
 use super::selectivity::{Estimator, OTHER_SHARE, estimate_of};
-use crate::logical::scalar::{columns_of, may_fail};
+use crate::logical::scalar::{columns_of, is_repeatable, may_fail};
 use crate::logical::{ColumnId, ColumnSet, Join, Node, Op};
 use crate::physical::JoinKind;
 use crate::rewrite::implied_for;
@@ -103,8 +103,8 @@ pub(super) struct Graph<'n> {
 }
 
 fn is_reorderable(join: &Join) -> bool {
-    let is_volatile = join.conditions.iter().any(Expr::is_volatile)
-        || join.is_lateral && join.right.is_volatile();
+    let is_volatile =
+        !join.conditions.iter().all(is_repeatable) || join.is_lateral && join.right.is_volatile();
     !join.kind.keeps_right() && join.subquery_filter.is_none() && !is_volatile
 }
 
@@ -193,7 +193,7 @@ impl<'n> Graph<'n> {
         is_fallible: bool,
     ) {
         let (filter, below) = match node {
-            Node::Unary(Op::Filter(filter), input) if !filter.iter().any(Expr::is_volatile) => {
+            Node::Unary(Op::Filter(filter), input) if filter.iter().all(is_repeatable) => {
                 (filter.as_slice(), &**input)
             }
             _ => (&[][..], node),

@@ -13,7 +13,7 @@ use super::graph::{Graph, Input, Inputs, Step};
 use super::operators::add_item_columns;
 use super::optimizer::Optimizer;
 use super::planned::{Goal, Planned};
-use crate::logical::scalar::{add_columns, columns_of, may_fail};
+use crate::logical::scalar::{add_columns, columns_of, is_repeatable, may_fail};
 use crate::logical::{ColumnId, ColumnSet, Join, Node, Op};
 use crate::physical::{JoinKind, Plan};
 use crate::rewrite::{Pushdown, cannot_fail};
@@ -400,7 +400,7 @@ impl Search<'_, '_, '_> {
         let runs_once = node.is_volatile()
             || node.has_virtual_table()
             || node.has_locks() && has_limit()
-            || conditions.iter().any(Expr::is_volatile);
+            || !conditions.iter().all(is_repeatable);
         let is_fit = has_table && !runs_once;
         let mut node = is_fit.then(|| node.clone())?;
         Pushdown::new(self.optimizer.estimator.first_key_slot).push(&mut node, conditions);

@@ -1,7 +1,7 @@
 //! The rewrites: rules that normalize a logical plan without changing its result.
 //!
 //! Invariants:
-//! 1. A volatile expression is neither repeated nor dropped.
+//! 1. A volatile expression is neither repeated nor dropped, except a condition on the clock.
 //! 2. An expression that may fail stays behind the conditions of its own query that guard it, and
 //!    behind those of its inputs, unless they are the conditions of plain joins.
 //! 3. Only leakproof conditions pass a security barrier.

@@ -6,7 +6,8 @@ use crdb_value::stack::maybe_grow;
 use super::conditions::implied_for;
 use super::outer_joins::reduce_join;
 use crate::logical::scalar::{
-    equality, is_leakproof, may_fail, reads, rename, respects_equality, substitute, terms,
+    equality, is_leakproof, is_repeatable, may_fail, reads, rename, respects_equality, substitute,
+    terms,
 };
 use crate::logical::{ColumnId, ColumnIds, Join, Node, Op, Query, SetOp};
 use crate::physical::{JoinKind, SetKind};
@@ -24,8 +25,16 @@ pub(super) fn push_down(query: &mut Query, _: &mut ColumnIds) {
             node.update(|node| if let Node::Unary(_, input) = node { *input } else { node });
         }
         Node::Join(join) => {
-            let conditions = std::mem::take(&mut join.conditions);
+            let mut conditions = std::mem::take(&mut join.conditions);
+            // As a filter they still see each pair once, but no longer fix the order of the join.
+            let is_inner = join.kind == JoinKind::Inner && join.subquery_filter.is_none();
+            let first = conditions.iter().position(|it| is_inner && !is_repeatable(it));
+            let rest = conditions.split_off(first.unwrap_or(conditions.len()));
+            let (above, safe): (Vec<_>, Vec<_>) =
+                rest.into_iter().partition(|it| it.is_volatile() || may_fail(it));
+            conditions.extend(safe);
             pushdown.place(join, conditions, Sides::default());
+            node.update(|node| node.then(Op::Filter(above)));
         }
         _ => {}
     });

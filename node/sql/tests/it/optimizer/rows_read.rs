@@ -183,6 +183,32 @@ const QUERIES: &[(u64, &str)] = &[
     (101, "SELECT * FROM orders WHERE id BETWEEN 100 AND 200 ORDER BY created DESC LIMIT 1"),
     (40, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1960 ORDER BY id LIMIT 1"),
     (2, "SELECT max(id), max(created) FROM orders"),
+    (
+        6,
+        "SELECT * FROM orders o JOIN customers c ON random() < 2 AND c.id = o.customer
+          WHERE c.email = 'c77'",
+    ),
+    (
+        16,
+        "SELECT * FROM items i JOIN orders o ON i.order_id = o.id AND o.created < clock_timestamp()
+          JOIN customers c ON c.id = o.customer WHERE c.email = 'c77'",
+    ),
+    (
+        6,
+        "SELECT * FROM customers c LEFT JOIN (SELECT * FROM orders WHERE created < clock_timestamp()) o
+          ON c.id = o.customer WHERE c.email = 'c77'",
+    ),
+    (
+        16,
+        "SELECT * FROM customers c JOIN (SELECT customer FROM orders o, items i
+          WHERE i.order_id = o.id AND created < clock_timestamp()) v
+          ON v.customer = c.id WHERE c.email = 'c77'",
+    ),
+    (
+        6,
+        "SELECT * FROM orders o WHERE EXISTS (SELECT FROM customers c WHERE c.id = o.customer
+          AND c.email = 'c77' AND clock_timestamp() > '2020-01-01')",
+    ),
     (0, "SELECT min(id), max(id) FROM orders WHERE total = 1 AND 2 = total"),
     (0, "SELECT EXISTS (SELECT FROM orders WHERE status = 'done' AND status = 'open')"),
     (11, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1991 - interval '3 days'"),
