@@ -146,6 +146,10 @@ pub(crate) fn is_repeatable(condition: &Expr) -> bool {
     )
 }
 
+fn depends_only_on_clock(e: &Expr) -> bool {
+    !e.any(&mut |part| matches!(part, Expr::Column(_) | Expr::Bound(_))) && is_repeatable(e)
+}
+
 /// Whether an operator can neither fail nor have an effect, whatever its operands.
 fn is_infallible(e: &Expr) -> bool {
     use SqlType::{Bpchar, Float8, Int2, Int4, Int8, Numeric, Text, Varchar};
@@ -183,7 +187,7 @@ pub(crate) fn is_leakproof(e: &Expr, first_key_slot: usize) -> bool {
 pub(crate) fn may_fail(e: &Expr) -> bool {
     let is_safe = match e {
         _ if is_infallible(e) => true,
-        _ if e.is_row_independent() => return false,
+        _ if e.is_row_independent() || depends_only_on_clock(e) => return false,
         Expr::Case { .. } | Expr::Coalesce(_) | Expr::InSlot { .. } => true,
         Expr::Cast { from, to, .. } => {
             use SqlType::{Date, Int2, Int4, Int8, Text, Timestamp, TimestampTz, Uuid};
