@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crdb_sql_expr::{EvalCtx, Expr, SlotRows, SlotValue, row_memory};
-use crdb_sql_plan::physical::{Join, JoinStrategy, KeyLookup, Plan, Scan, SetKind};
+use crdb_sql_plan::physical::{Join, JoinStrategy, KeyLookup, LookupFallback, Plan, Scan, SetKind};
 use crdb_sql_runtime::context::KeyValues;
 use crdb_sql_runtime::memory::HeldBytes;
 use crdb_value::{Datum, Result, Row, RowMap, SqlError};
@@ -29,6 +29,10 @@ pub(super) struct JoinOp<'p> {
     spilled: Option<Box<SpilledJoin<'p>>>,
     /// Set for a lookup join, which reads only the right rows that match each left batch.
     lookup: Option<Lookup<'p>>,
+    /// The alternatives to the sides, until the join has read one side.
+    alternatives: &'p [LookupFallback],
+    /// The slot and the keys of the lookups that have replaced the left side.
+    left_keys: Option<(usize, Arc<SlotRows>)>,
     /// The left rows of a lookup join that wait for a later batch.
     unread: std::vec::IntoIter<Row>,
     /// The number of left rows whose matches were looked up.
@@ -44,8 +48,8 @@ pub(super) struct JoinOp<'p> {
 
 /// The way in which the right side of a lookup join learns the keys of a left batch.
 enum Lookup<'p> {
-    /// It reads the join keys with these indexes from a slot.
-    Slot(usize, &'p [usize]),
+    /// This plan reads the join keys with these indexes from a slot.
+    Slot(&'p Plan, usize, &'p [usize]),
     /// It is a locking scan, which must not touch other rows, and gets their spans.
     Spans(KeyLookup),
 }
@@ -66,13 +70,17 @@ impl<'p> JoinOp<'p> {
     pub(super) fn new(join: &'p Join, build: BuildFn) -> Self {
         let right = build(&join.right);
         let lookup = match &join.strategy {
-            JoinStrategy::Lookup { slot, keys, .. } => Some(Lookup::Slot(*slot, keys)),
+            JoinStrategy::Lookup { slot, keys, .. } => Some(Lookup::Slot(&join.right, *slot, keys)),
             _ => as_full_scan(&right)
                 .filter(|scan| scan.lock.is_some() && !join.kind.keeps_right())
                 .and_then(|scan| KeyLookup::new(scan, join.keys.iter().map(|(_, r)| r)))
                 .map(Lookup::Spans),
         };
-        Self { lookup, ..Self::of_inputs(join, build(&join.left), right, build) }
+        Self {
+            lookup,
+            alternatives: &join.lookups,
+            ..Self::of_inputs(join, build(&join.left), right, build)
+        }
     }
 
     /// Creates a hash join of inputs that stand for those of `join`.
@@ -84,6 +92,8 @@ impl<'p> JoinOp<'p> {
             build,
             built: None,
             lookup: None,
+            alternatives: &[],
+            left_keys: None,
             unread: Vec::new().into_iter(),
             looked_up: 0,
             keys_read: 0,
@@ -135,6 +145,7 @@ impl<'p> JoinOp<'p> {
         }
         built.matched = vec![false; built.rows.len()];
         if self.lookup.is_none() {
+            self.look_up_left(&built.table);
             self.narrow_left(ctx, &built.table);
             self.narrow_virtual_left(&built.table);
         }
@@ -191,6 +202,52 @@ impl<'p> JoinOp<'p> {
         {
             op.narrow(lookup.spans(scan, table.keys()));
         }
+    }
+
+    /// Replaces the left side with lookups of the keys in the hash table, if those are few.
+    fn look_up_left(&mut self, table: &RowMap<Vec<usize>>) {
+        let mut alternatives = std::mem::take(&mut self.alternatives).iter();
+        if let Some(it) = alternatives.find(|it| it.is_left && table.len() <= it.keys_max) {
+            self.left = (self.build)(&it.input);
+            self.left_keys = Some((it.slot, Arc::new(key_set(table.keys(), &it.keys))));
+        }
+    }
+
+    /// Turns a hash join into a lookup join before it starts, if its left side has few rows.
+    async fn look_up_right(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let Some(right) = self.alternatives.iter().find(|it| !it.is_left) else { return Ok(()) };
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while rows.len() <= right.keys_max && bytes < ctx.limits.lookup_bytes {
+            let Some(more) = self.left.next_wanting(ctx, right.keys_max + 1 - rows.len()).await?
+            else {
+                self.left = Op::new(BlockingOp::Rows(rows.into_iter()));
+                self.lookup = Some(Lookup::Slot(&right.input, right.slot, &right.keys));
+                self.alternatives = &[];
+                return Ok(());
+            };
+            bytes += more.iter().map(|row| row_memory(row)).sum::<usize>();
+            rows.extend(more);
+        }
+        self.unread_left(rows);
+        Ok(())
+    }
+
+    /// Puts rows back in front of the left side.
+    fn unread_left(&mut self, rows: Vec<Row>) {
+        let first = Op::new(BlockingOp::Rows(rows.into_iter()));
+        let rest =
+            std::mem::replace(&mut self.left, Op::new(BlockingOp::Rows(Vec::new().into_iter())));
+        self.left = set_operation(SetKind::Union, true, first, rest);
+    }
+
+    /// Returns the next left rows of a hash join.
+    async fn next_left(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        let Some((slot, keys)) = self.left_keys.clone() else { return self.left.next(ctx).await };
+        let slots = insert_key_slot(ctx, slot, keys);
+        let rows = self.left.next(ctx).await;
+        ctx.slots.remove(slot);
+        ctx.slots.truncate(slots);
+        rows
     }
 
     /// Restricts the virtual tables on the left side to the keys in the hash table.
@@ -269,10 +326,7 @@ impl<'p> JoinOp<'p> {
         let mut unread = self.next_left_batch(ctx).await?;
         unread.extend(&mut self.unread);
         self.left_done = unread.is_empty();
-        let first = Op::new(BlockingOp::Rows(unread.into_iter()));
-        let rest =
-            std::mem::replace(&mut self.left, Op::new(BlockingOp::Rows(Vec::new().into_iter())));
-        self.left = set_operation(SetKind::Union, true, first, rest);
+        self.unread_left(unread);
         (self.lookup, self.built, self.right) = (None, None, (self.build)(&fallback.right));
         Ok(())
     }
@@ -290,17 +344,15 @@ impl<'p> JoinOp<'p> {
             ctx.yield_budget.spend().await?;
             matches.extend(keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), row)?);
         }
-        (self.right, self.pending) = ((self.build)(&self.join.right), rows.into_iter());
+        let right =
+            if let Some(Lookup::Slot(plan, ..)) = self.lookup { plan } else { &self.join.right };
+        (self.right, self.pending) = ((self.build)(right), rows.into_iter());
         let (slots, mut key_slot) = (ctx.slots.len(), None);
         match (&self.lookup, &mut self.right) {
-            (Some(Lookup::Slot(slot, keys)), _) => {
-                let mut set = SlotRows::default();
-                for key in &matches {
-                    self.keys_read += usize::from(set.push(super::apply::outer_row(key, keys)));
-                }
-                // It follows those of the subqueries and of the lookups that this one is part of.
-                ctx.slots.resize_with(slots.max(*slot), || SlotValue::Value(Datum::Null));
-                ctx.slots.insert(*slot, SlotValue::Rows(Arc::new(set)));
+            (Some(Lookup::Slot(_, slot, keys)), _) => {
+                let set = key_set(&matches, keys);
+                self.keys_read += set.in_memory().map_or(0, |it| it.len());
+                insert_key_slot(ctx, *slot, Arc::new(set));
                 key_slot = Some(*slot);
             }
             (Some(Lookup::Spans(lookup)), Op::Scan(op)) => {
@@ -326,6 +378,11 @@ impl Operator for JoinOp<'_> {
     fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
         Box::pin(async move {
             self.fall_back(ctx).await?;
+            // Under a LIMIT, reading ahead on the left could cost more than the right side.
+            let is_new = self.built.is_none() && self.spilled.is_none() && !self.left_done;
+            if is_new && !self.alternatives.is_empty() && ctx.rows_wanted == usize::MAX {
+                Box::pin(self.look_up_right(ctx)).await?;
+            }
             let is_lookup = self.lookup.is_some();
             if self.spilled.is_none() && !self.left_done {
                 if is_lookup && self.pending.len() == 0 {
@@ -344,14 +401,15 @@ impl Operator for JoinOp<'_> {
                 }
                 return Ok(Some(rows.unwrap_or_default()));
             }
-            let Some(built) = &mut self.built else { return Ok(None) };
+            let Some(built) = &self.built else { return Ok(None) };
             if !is_lookup && !self.left_done && self.pending.len() == 0 {
                 let needs_left = !built.rows.is_empty() || self.join.kind.keeps_left();
-                match if needs_left { self.left.next(ctx).await? } else { None } {
+                match if needs_left { self.next_left(ctx).await? } else { None } {
                     Some(rows) => self.pending = rows.into_iter(),
                     None => self.left_done = true,
                 }
             }
+            let Some(built) = &mut self.built else { return Ok(None) };
             if self.left_done {
                 let rows = unmatched_right_rows(ctx, self.join, built).await?;
                 if rows.is_none() {
@@ -392,6 +450,24 @@ impl Operator for JoinOp<'_> {
         self.is_left_narrowed = true;
         self.left.narrow(keys);
     }
+}
+
+/// Returns the distinct values of the join keys with these indexes.
+fn key_set<'k>(rows: impl IntoIterator<Item = &'k Row>, keys: &[usize]) -> SlotRows {
+    let mut set = SlotRows::default();
+    for row in rows {
+        set.push(super::apply::outer_row(row, keys));
+    }
+    set
+}
+
+/// Puts the keys of a lookup into their slot, and returns the number of slots before. It follows
+/// those of the subqueries and of the lookups that this one is part of.
+fn insert_key_slot(ctx: &mut ExecCtx<'_>, slot: usize, keys: Arc<SlotRows>) -> usize {
+    let slots = ctx.slots.len();
+    ctx.slots.resize_with(slots.max(slot), || SlotValue::Value(Datum::Null));
+    ctx.slots.insert(slot, SlotValue::Rows(keys));
+    slots
 }
 
 /// Returns the column of a join key, if its values can narrow a virtual table in `side`.

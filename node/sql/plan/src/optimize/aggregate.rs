@@ -230,6 +230,7 @@ fn side_by_side(left: Planned, right: Planned) -> Planned {
         subquery_filter: None,
         strategy: JoinStrategy::Hash,
         fallback: None,
+        lookups: Vec::new(),
         output: (0..left_width + right_width).collect(),
     };
     Planned::new(

@@ -13,7 +13,7 @@ use super::planned::{Planned, position, positions};
 use super::search::{MatchSource, Method, Path, Search};
 use crate::logical::scalar::add_columns;
 use crate::logical::{self, ColumnId, ColumnSet};
-use crate::physical::{HashFallback, Join, JoinKind, JoinStrategy, MergeKey, Plan};
+use crate::physical::{HashFallback, Join, JoinKind, JoinStrategy, LookupFallback, MergeKey, Plan};
 
 /// The share of a hash join's cost that lookups may spend before it takes over. It is below 1,
 /// because an estimate that is exceeded at all is usually exceeded by far.
@@ -32,6 +32,7 @@ struct Parts<'g> {
     rest: Vec<&'g Expr>,
     strategy: JoinStrategy,
     fallback: Option<HashFallback>,
+    lookups: Vec<LookupFallback>,
 }
 
 impl Parts<'_> {
@@ -56,6 +57,7 @@ impl Parts<'_> {
     fn swap(&mut self) {
         std::mem::swap(&mut self.left, &mut self.right);
         self.keys.iter_mut().for_each(|(left, right)| std::mem::swap(left, right));
+        self.lookups.iter_mut().for_each(|it| it.is_left = !it.is_left);
         if self.kind == JoinKind::Left {
             self.kind = JoinKind::Right;
         }
@@ -64,15 +66,21 @@ impl Parts<'_> {
 
 impl Search<'_, '_, '_> {
     pub(super) fn build(mut self, path: &Path) -> Result<Planned> {
-        let start = self.starts.swap_remove(path.start);
+        let mut start = self.starts.swap_remove(path.start);
         let (first, fraction) = (start.input, start.planned.fraction);
+        let mut lookup = None;
+        if let Some((next, Method::Hash, _)) = path.steps.first().copied() {
+            let step = self.graph.step(first, 1 << first, next);
+            self.add_start_variant(first, (next, &step))?;
+            lookup = self.start_fallback(&mut start, (next, &step));
+        }
         let mut planned = self.filtered(start.planned, &self.graph.step(first, 0, first))?;
         let mut joined: Inputs = 1 << first;
         for (next, method, rows) in path.steps.iter().copied() {
             let step = self.graph.step(first, joined, next);
             joined |= 1 << next;
             planned = self.join(
-                planned,
+                (planned, lookup.take()),
                 (next, method, rows),
                 &step,
                 &self.live_columns(first, joined, &step),
@@ -108,9 +116,10 @@ impl Search<'_, '_, '_> {
     }
 
     /// Joins an input to `left` for an estimated `rows` results, and keeps the `live` columns.
+    /// `lookup` is the alternative to `left`.
     fn join(
         &mut self,
-        left: Planned,
+        (left, lookup): (Planned, Option<LookupFallback>),
         (next, method, rows): (usize, Method, f64),
         step: &Step,
         live: &ColumnSet,
@@ -133,6 +142,7 @@ impl Search<'_, '_, '_> {
             rest: Vec::new(),
             strategy: JoinStrategy::Hash,
             fallback: None,
+            lookups: Vec::new(),
         };
         let (pushed, source) =
             variant.map_or((&[][..], None), |it| (it.conditions.as_slice(), Some(&it.source)));
@@ -165,14 +175,24 @@ impl Search<'_, '_, '_> {
             Some(MatchSource::Row(row)) => JoinStrategy::Apply(positions(&parts.left.layout, row)?),
             None => parts.merge_keys().map_or(JoinStrategy::Hash, JoinStrategy::Merge),
         };
-        if matches!((method, &parts.strategy), (Method::HashSwapped, JoinStrategy::Hash)) {
-            parts.swap();
-        }
-        // The rows of a hash table take less memory without their undecoded columns.
-        if !self.graph.is_fixed && parts.strategy == JoinStrategy::Hash {
+        if parts.strategy == JoinStrategy::Hash {
+            let is_swapped = matches!(method, Method::HashSwapped);
+            // The rows of a hash table take less memory without their undecoded columns.
             let mut read = live.clone();
             self.graph.listed(&step.on).for_each(|it| add_columns(&it.expr, &mut read));
-            parts.right = parts.right.narrowed(&read);
+            match is_swapped {
+                _ if self.graph.is_fixed => {}
+                true => parts.left = parts.left.narrowed(&read),
+                false => parts.right = parts.right.narrowed(&read),
+            }
+            // The left side is read first only if that can spare the dearer one.
+            if lookup.is_none() || parts.left.cost.total() < parts.right.cost.total() {
+                parts.lookups.extend(self.lookup_fallback((next, &parts.right), (next, step), &[]));
+            }
+            parts.lookups.extend(lookup);
+            if is_swapped {
+                parts.swap();
+            }
         }
         Self::assemble(self.optimizer, parts, input.join, live)
     }
@@ -203,7 +223,7 @@ impl Search<'_, '_, '_> {
         written: Option<&logical::Join>,
         live: &ColumnSet,
     ) -> Result<Planned> {
-        let Parts { kind, left, right, keys, rest, strategy, fallback } = parts;
+        let Parts { kind, left, right, keys, rest, strategy, fallback, lookups } = parts;
         let (left_width, right_width) = (left.layout.len(), right.layout.len());
         let bind = |(l, r): (&Expr, &Expr)| {
             Ok((optimizer.bind(l, &left.layout)?, optimizer.bind(r, &right.layout)?))
@@ -240,6 +260,7 @@ impl Search<'_, '_, '_> {
             subquery_filter,
             strategy,
             fallback,
+            lookups,
             output,
         };
         Ok(Planned { plan: Plan::Join(Box::new(join)), layout, order, rows, fraction, cost })

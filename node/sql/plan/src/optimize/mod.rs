@@ -23,6 +23,7 @@ mod graph;
 mod join;
 mod limit_fallback;
 mod locks;
+mod lookup_fallback;
 mod operators;
 mod optimizer;
 mod order;

@@ -51,7 +51,7 @@ pub(super) enum MatchSource {
 
 /// An input that is restricted to the matches of the rows so far.
 pub(super) struct Variant {
-    input: usize,
+    pub(super) input: usize,
     /// The conditions that it was planned for.
     pub(super) conditions: Vec<usize>,
     pub(super) source: MatchSource,
@@ -84,7 +84,7 @@ pub(super) struct Search<'s, 'a, 'n> {
     pub(super) graph: Graph<'n>,
     pub(super) goal: Goal<'s>,
     /// The columns that the goal or any join reads.
-    needed: ColumnSet,
+    pub(super) needed: ColumnSet,
     /// The plan for all rows of each input, unless it is lateral.
     pub(super) whole: Vec<Option<Planned>>,
     pub(super) variants: Vec<Variant>,
@@ -413,7 +413,7 @@ impl Search<'_, '_, '_> {
         planned.filter(|it| it.cost.work < whole.cost.work / 2.0)
     }
 
-    fn batched_variant(
+    pub(super) fn batched_variant(
         &mut self,
         at: usize,
         conditions: Vec<usize>,

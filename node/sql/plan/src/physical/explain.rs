@@ -345,6 +345,13 @@ impl<'a> Explainer<'a> {
         inputs.extend(fallback.map(|plan| {
             Operator::new("switched to a hash join", vec![self.plan(plan, ParentWork::Nothing)])
         }));
+        inputs.extend(join.lookups.iter().filter(|it| self.has_run(&it.input)).map(|it| {
+            let explainer = Self { lookup_slot: Some(it.slot), ..self };
+            Operator::new(
+                "switched to lookups",
+                vec![explainer.plan(&it.input, ParentWork::Nothing)],
+            )
+        }));
         let subqueries =
             join.subquery_filter.iter().flat_map(|(items, _)| items).filter_map(|it| it.plan());
         inputs.extend(subqueries.map(|plan| self.plan(plan, ParentWork::Nothing)));

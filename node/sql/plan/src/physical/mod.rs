@@ -39,8 +39,8 @@ pub use profile::{Profile, Work};
 pub use program::ScanPushdown;
 pub use query::{
     AdvisoryMode, ApplyItem, ApplyKind, BlockingFn, Grouping, HashFallback, Join, JoinKind,
-    JoinStrategy, LimitFallback, MergeKey, Plan, QueryPlan, Recursive, SequenceDraw, SetKind,
-    ShowPlan, SizedPart, SlotKind, SlotPlan, SubqueryKind,
+    JoinStrategy, LimitFallback, LookupFallback, MergeKey, Plan, QueryPlan, Recursive,
+    SequenceDraw, SetKind, ShowPlan, SizedPart, SlotKind, SlotPlan, SubqueryKind,
 };
 pub use row_lock::{LockTarget, LockWait, RowLock};
 pub(crate) use scan::IndexHint;

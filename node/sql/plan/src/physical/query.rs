@@ -92,6 +92,8 @@ pub struct Join {
     pub subquery_filter: Option<(Vec<ApplyItem>, Expr)>,
     pub strategy: JoinStrategy,
     pub fallback: Option<HashFallback>,
+    /// The alternatives to the sides of a hash join, at most one for each.
+    pub lookups: Vec<LookupFallback>,
     /// The columns of a pair that are returned. A mark join appends its own.
     pub output: Vec<usize>,
 }
@@ -104,6 +106,21 @@ pub struct HashFallback {
     pub after: usize,
     /// All rows of the right side, with the same columns.
     pub right: Plan,
+}
+
+/// The lookups that replace one side of a hash join if the other side has few rows.
+#[derive(Clone, Debug)]
+pub struct LookupFallback {
+    /// Whether they replace the left side.
+    pub is_left: bool,
+    /// The maximum number of keys for which they are used.
+    pub keys_max: usize,
+    /// The slot in which `input` finds the other side's values of `keys`.
+    pub slot: usize,
+    /// Indexes into the join's keys.
+    pub keys: Vec<usize>,
+    /// The side's rows that have those values, with the same columns and in the same order.
+    pub input: Plan,
 }
 
 /// The plan that replaces the input of a LIMIT if its scan does not stop as early as estimated.

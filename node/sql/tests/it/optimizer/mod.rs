@@ -5,4 +5,5 @@ mod generator;
 mod guards;
 mod index_expressions;
 mod limit_fallback;
+mod lookup_fallback;
 mod rows_read;

@@ -207,7 +207,17 @@ const QUERIES: &[(u64, &str)] = &[
     (
         6,
         "SELECT * FROM orders o WHERE EXISTS (SELECT FROM customers c WHERE c.id = o.customer
-          AND c.email = 'c77' AND clock_timestamp() > '2020-01-01')",
+          AND c.email = 'c77' AND clock_timestamp() - interval '1 day' > '2020-01-01')",
+    ),
+    (
+        6,
+        "SELECT * FROM orders WHERE created < clock_timestamp()
+          AND customer IN (SELECT id FROM customers WHERE email = 'c77')",
+    ),
+    (
+        6,
+        "SELECT * FROM orders o WHERE EXISTS (SELECT FROM customers c WHERE c.id = o.customer
+          AND c.id + 1 > 0 AND c.email = 'c77') ORDER BY id LIMIT 10",
     ),
     (0, "SELECT min(id), max(id) FROM orders WHERE total = 1 AND 2 = total"),
     (0, "SELECT EXISTS (SELECT FROM orders WHERE status = 'done' AND status = 'open')"),

@@ -1,0 +1,111 @@
+//! The lookups that replace one side of a hash join, if the other has far fewer rows than estimated.
+
+use crdb_sql_expr::SortKey;
+use crdb_value::Result;
+
+use super::cost::{BUFFER, count};
+use super::graph::{Input, Step};
+use super::order::{OrderKey, RowOrder};
+use super::planned::{Goal, Planned};
+use super::search::{MatchSource, Search, Start};
+use crate::logical::scalar::{columns_of, reads};
+use crate::physical::{JoinKind, LookupFallback};
+
+/// The share of a side's cost that the lookups which replace it may have. It is below 1, because
+/// the keys may have more matches than the average.
+const LOOKUP_SHARE: f64 = 0.5;
+
+impl Search<'_, '_, '_> {
+    /// Returns the lookups that can replace `whole`, the plan for all rows of an input, in the step
+    /// that joins `next`. They return their rows in `order`.
+    pub(super) fn lookup_fallback(
+        &self,
+        (input, whole): (usize, &Planned),
+        (next, step): (usize, &Step),
+        order: &[SortKey],
+    ) -> Option<LookupFallback> {
+        let must_run_as_planned = |it: &Input<'_>| {
+            it.node.has_locks() || it.node.is_volatile() || it.node.has_virtual_table()
+        };
+        // A repeated join finds the rows of `whole` in the scan cache.
+        if self.optimizer.is_repeated || self.graph.inputs.iter().any(must_run_as_planned) {
+            return None;
+        }
+        let is_key = |at: &&usize| {
+            self.graph.conditions.get(**at).is_some_and(|it| it.key_for(next).is_some())
+        };
+        let join_keys = Vec::from_iter(step.on.iter().filter(is_key));
+        let usable = self.variants.iter().filter(|it| it.input == input).filter_map(|it| {
+            let MatchSource::Batch(slot) = it.source else { return None };
+            let keys = it.conditions.iter().map(|at| join_keys.iter().position(|key| *key == at));
+            Some((slot, keys.collect::<Option<Vec<_>>>()?, it.planned.as_ref()?))
+        });
+        let (slot, keys, lookup) = usable.min_by(|a, b| a.2.cost.work.total_cmp(&b.2.cost.work))?;
+        let budget = LOOKUP_SHARE * whole.cost.total() - lookup.cost.latency;
+        let keys_max = count(budget / (lookup.cost.work + lookup.rows * BUFFER))
+            .min(self.optimizer.settings.limits.lookup_join_rows);
+        if keys_max == 0 {
+            return None;
+        }
+        let lookup = lookup.clone().select(&whole.layout).ok()?;
+        let needed = whole.layout.iter().copied().collect();
+        // The order of a lookup holds only for one key.
+        let lookup = Planned { order: RowOrder::default(), ..lookup };
+        let sorted = self.optimizer.sorted(lookup, Goal { order, ..Goal::all(&needed) }).ok()?;
+        Some(LookupFallback { is_left: false, keys_max, slot, keys, input: sorted.plan })
+    }
+
+    /// Plans lookups into the first input for the step that joins a subquery. The search has none
+    /// unless that subquery could come first.
+    pub(super) fn add_start_variant(
+        &mut self,
+        first: usize,
+        (next, step): (usize, &Step),
+    ) -> Result<()> {
+        let is_key = |at: &usize| {
+            let condition = self.graph.conditions.get(*at);
+            condition.is_some_and(|it| it.key_for(first).and(it.key_for(next)).is_some())
+        };
+        let keys = Vec::from_iter(step.on.iter().copied().filter(is_key));
+        let is_wanted = self.graph.inputs.get(next).is_some_and(|it| it.kind() == JoinKind::Semi)
+            && self.graph.inputs.get(first).is_some_and(|it| !it.node.is_sorted())
+            && !keys.is_empty()
+            && self.variants.iter().all(|it| it.input != first);
+        if is_wanted && self.optimizer.may_explore() {
+            let variant = self.batched_variant(first, keys, step)?;
+            self.variants.push(variant);
+        }
+        Ok(())
+    }
+
+    /// Returns the lookups that can replace the first input in the first step, and drops the part
+    /// of its order that they do not have.
+    pub(super) fn start_fallback(
+        &self,
+        start: &mut Start,
+        (next, step): (usize, &Step),
+    ) -> Option<LookupFallback> {
+        let is_plain = self.graph.inputs.get(start.input)?.join.is_none()
+            && self.graph.step(start.input, 0, start.input).after.is_empty()
+            && !self.graph.inputs.get(next)?.kind().keeps_left();
+        let RowOrder { keys, layers, .. } = &start.planned.order;
+        // A column that is not needed is not decoded, so nothing can be sorted by it.
+        let is_decoded = |key: &&OrderKey| !reads(&key.expr, |id| !self.needed.contains(&id));
+        let kept = keys.iter().take_while(is_decoded).count();
+        let keeps_goal = keys.iter().filter(is_decoded).count() == kept
+            && columns_of(self.goal.order.iter().map(|it| &it.expr)).is_subset(&self.needed);
+        if !is_plain || !keys.is_empty() && !layers.is_empty() || start.sorted > 0 && !keeps_goal {
+            return None;
+        }
+        let order = Vec::from_iter(keys.iter().take(kept).map(|it| SortKey {
+            expr: it.expr.clone(),
+            descending: it.descending,
+            nulls_first: it.nulls_first.unwrap_or_default(),
+        }));
+        let fallback = self.lookup_fallback((start.input, &start.planned), (next, step), &order)?;
+        let order = &mut start.planned.order;
+        order.is_unique &= kept == order.keys.len();
+        order.keys.truncate(kept);
+        Some(LookupFallback { is_left: true, ..fallback })
+    }
+}

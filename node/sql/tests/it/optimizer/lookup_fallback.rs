@@ -1,0 +1,56 @@
+//! The lookups that replace a side of a hash join whose other side was overestimated.
+
+use crdb_sql::Limits;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use crate::harness::{Cluster, block_on, rows};
+
+/// Text has no histogram, so a bound on `name` is estimated to keep a tenth of the rows.
+const SCHEMA: &str = "CREATE TABLE p (id int PRIMARY KEY, name text, INDEX (name));
+    CREATE TABLE c (id int PRIMARY KEY, parent int, v int, INDEX (parent));
+    CREATE TABLE d (a int, b int, v int, PRIMARY KEY (v), INDEX (b, a));
+    INSERT INTO p SELECT n, 'p' || (20000 + n) FROM generate_series(-7000, 2999) n;
+    INSERT INTO c SELECT n, nullif(n * 7 % 2998, 5), n % 3 FROM generate_series(0, 3999) n;
+    INSERT INTO d SELECT n % 2, n / 2, n FROM generate_series(0, 3999) n; ANALYZE";
+
+const QUERIES: &[&str] = &[
+    "SELECT p.id, c.* FROM p JOIN c ON c.parent = p.id WHERE name > $ ORDER BY v, c.id",
+    "SELECT p.id, c.* FROM c JOIN p ON c.parent = p.id WHERE name > $ ORDER BY c.id",
+    "SELECT p.id, c.* FROM p LEFT JOIN c ON c.parent = p.id AND v > 0 WHERE name > $ ORDER BY 1, 2",
+    "SELECT c.* FROM c WHERE parent IN (SELECT id FROM p WHERE name > $) ORDER BY id DESC",
+    "SELECT id FROM p WHERE name > $ AND NOT EXISTS (SELECT FROM c WHERE parent = p.id AND v > 0 AND id < 3500) ORDER BY 1",
+    "SELECT id, EXISTS (SELECT FROM c WHERE parent = p.id AND v > 0 AND id < 3500) FROM p WHERE name > $ ORDER BY 1",
+    "SELECT * FROM c WHERE EXISTS (SELECT FROM p WHERE p.id = parent AND name > $ AND p.id + 1 > 0) ORDER BY id",
+    "SELECT c.id, count(*) FROM c JOIN p ON c.parent = p.id WHERE name > $ GROUP BY 1 ORDER BY 1",
+    "SELECT d.* FROM p JOIN d ON d.a = p.id % 2 AND d.b = p.id - 1000 WHERE name > $ ORDER BY v",
+];
+
+#[test]
+fn a_hash_join_with_few_rows_on_one_side_looks_up_the_other() {
+    let seed = crdb_testkit::seed();
+    let mut rng = StdRng::seed_from_u64(seed);
+    let limits = Limits {
+        batch_rows: rng.random_range(1..200),
+        lookup_join_rows: rng.random_range(8..200),
+        ..Limits::default()
+    };
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| local).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, SCHEMA));
+    for query in QUERIES {
+        for parents in [0, 7, rng.random_range(8..300), 1000] {
+            let bounded = query.replace('$', &format!("'p{}'", 22999 - parents));
+            // This form has an exact estimate.
+            let exact = query.replace("name > $", &format!("p.id > {}", 2999 - parents));
+            let expected = block_on(rows(&mut session, &exact));
+            assert_eq!(block_on(rows(&mut session, &bounded)), expected, "seed {seed}: {bounded}");
+            let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {bounded}")));
+            let read = plan.iter().find_map(|it| it.strip_prefix("total rows read: ")).unwrap();
+            assert!(parents > 7 || read.parse::<u64>().unwrap() < 50, "{bounded}: {plan:#?}");
+            let has_switched = plan.iter().any(|it| it.ends_with("switched to lookups"));
+            assert!(parents != 7 || has_switched, "{bounded}: {plan:#?}");
+            assert!(parents != 1000 || !has_switched, "{bounded}: {plan:#?}");
+        }
+    }
+}
