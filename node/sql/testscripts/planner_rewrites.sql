@@ -62,3 +62,11 @@ EXPLAIN (FORMAT JSON) SELECT x FROM a WHERE id = 1
 SET enable_optimizer = off
 
 EXPLAIN SELECT x FROM a WHERE EXISTS (SELECT 1 FROM b WHERE b.a = a.id)
+
+RESET enable_optimizer
+
+-- A subquery in the ON of a left join moves to the left side, unless it may fail there.
+
+EXPLAIN (REWRITES) SELECT l.id, r.x FROM a l LEFT JOIN a r ON r.id = (SELECT max(id) FROM a WHERE x = l.x)
+
+EXPLAIN (REWRITES) SELECT l.id, r.x FROM a l LEFT JOIN a r ON r.id = (SELECT id FROM a WHERE x = l.x)

@@ -9,6 +9,7 @@
 mod conditions;
 mod correlation;
 mod hoist;
+mod on_subqueries;
 mod outer_joins;
 mod prune;
 mod pushdown;
@@ -29,6 +30,7 @@ pub(crate) const REWRITES: &[(&str, Rule)] = &[
     ("inline WITH queries", with_queries::inline),
     ("simplify conditions", conditions::simplify),
     ("mirror right joins", outer_joins::mirror),
+    ("move subqueries out of ON", on_subqueries::move_left),
     ("join EXISTS and IN", subqueries::join_existence_tests),
     ("join scalar subqueries", subqueries::join_scalars),
     ("join LATERAL subqueries", subqueries::join_laterals),
