@@ -10,7 +10,7 @@ use super::optimizer::{Optimizer, Settings};
 use super::selectivity::LIST_VALUES;
 use crate::logical::{ColumnId, ColumnIds, Item, ItemKind, Node, Query};
 use crate::physical::{ApplyItem, ParameterUse, Plan, SlotPlan};
-use crate::rewrite::{REWRITES, bind_parameters};
+use crate::rewrite::{REWRITES, bind_parameters, fold_tests};
 
 pub(crate) struct PlannedQuery {
     pub(crate) root: Plan,
@@ -67,6 +67,7 @@ fn rewrite(
     if let Some(values) = settings.values {
         bind_parameters(query, settings.env, values);
     }
+    fold_tests(query, settings.env);
     for (name, rule) in REWRITES {
         rule(query, ids);
         if settings.interrupt.was_raised() {

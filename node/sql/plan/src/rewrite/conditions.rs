@@ -35,15 +35,44 @@ pub(crate) fn bind_parameters(query: &mut Query, env: &Env, values: &[Datum]) {
     });
 }
 
+/// Folds the constant tests in conditions that the analysis has left, such as `'a' IN ('b', 'c')`.
+pub(crate) fn fold_tests(query: &mut Query, env: &Env) {
+    let (interrupt, mut bytes) = (query.interrupt.clone(), 0);
+    let is_left_over = |e: &Expr| {
+        use Expr::{Case, Compare, Distinct, InList, Let, Quantified};
+        matches!(
+            e,
+            Compare(..)
+                | InList { .. }
+                | Quantified { .. }
+                | Let { .. }
+                | Case { .. }
+                | Distinct { .. }
+        )
+    };
+    query.rewrite_up(&mut |node| {
+        for condition in conditions_of(node).into_iter().flatten() {
+            condition.replace(&mut |part| {
+                (is_left_over(part) && part.is_constant() && !interrupt.is_raised())
+                    .then(|| folded(part, env, &mut bytes).map(Expr::Const))?
+            });
+        }
+    });
+}
+
+fn conditions_of(node: &mut Node) -> Option<&mut Vec<Expr>> {
+    match node {
+        Node::Unary(Op::Filter(conditions), _) => Some(conditions),
+        Node::Join(join) => Some(&mut join.conditions),
+        _ => None,
+    }
+}
+
 /// Splits conditions at their ANDs, removes constants and NOTs, and moves the common parts out of
 /// each OR.
 pub(super) fn simplify(query: &mut Query, _: &mut ColumnIds) {
     query.rewrite_up(&mut |node| {
-        let conditions = match node {
-            Node::Unary(Op::Filter(conditions), _) => conditions,
-            Node::Join(join) => &mut join.conditions,
-            _ => return,
-        };
+        let Some(conditions) = conditions_of(node) else { return };
         *conditions = simplified(std::mem::take(conditions));
     });
 }

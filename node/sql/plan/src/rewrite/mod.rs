@@ -17,7 +17,9 @@ mod row_numbers;
 mod subqueries;
 mod with_queries;
 
-pub(crate) use conditions::{bind_parameters, implied_for, is_contradiction, is_test, simplified};
+pub(crate) use conditions::{
+    bind_parameters, fold_tests, implied_for, is_contradiction, is_test, simplified,
+};
 pub(crate) use correlation::cannot_fail;
 pub(crate) use pushdown::Pushdown;
 

@@ -167,6 +167,16 @@ const QUERIES: &[(u64, &str)] = &[
     ),
     (10, "SELECT id, total FROM orders WHERE status = 'open'"),
     (10, "SELECT * FROM orders WHERE 77 IS NULL OR customer = 77"),
+    (10, "SELECT * FROM orders WHERE 'user' IN ('admin', 'staff') OR customer = 77"),
+    (10, "SELECT * FROM orders WHERE 1 = ANY (ARRAY[2, 3]) OR customer = 77"),
+    (10, "SELECT * FROM orders WHERE 1 BETWEEN 2 AND 3 OR customer = 77"),
+    (10, "SELECT * FROM orders WHERE nullif(1, 0) IS NULL OR customer = 77"),
+    (10, "SELECT * FROM orders WHERE CASE 'own' WHEN 'all' THEN true ELSE customer = 77 END"),
+    (
+        7,
+        "SELECT * FROM customers c LEFT JOIN orders o
+          ON o.id = (SELECT max(id) FROM orders WHERE customer = c.id) WHERE c.id = 77",
+    ),
     (10, "SELECT * FROM orders WHERE customer = coalesce(77, customer)"),
     (10, "SELECT * FROM orders WHERE CASE WHEN 77 IS NULL THEN true ELSE customer = 77 END"),
     (10, "SELECT * FROM orders WHERE customer = CASE WHEN 77 = 0 THEN customer ELSE 77 END"),
