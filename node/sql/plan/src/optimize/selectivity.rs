@@ -11,8 +11,8 @@ use crdb_value::{Category, Datum, SqlType, TypeSpec};
 
 use super::cost::float;
 use crate::logical::ColumnId;
-use crate::logical::scalar::reads;
-use crate::physical::{Padding, pattern_operands, required_prefix};
+use crate::logical::scalar::{reads, rename};
+use crate::physical::{Padding, Scan, pattern_operands, required_prefix};
 
 /// The assumed rows of a table without statistics, and of a source that is not a table.
 pub(super) const DEFAULT_ROWS: f64 = 1000.0;
@@ -26,6 +26,8 @@ const BOUND_SHARE: f64 = 0.1;
 const UNSEEN_SHARE: f64 = 0.001;
 /// The assumed share of rows that pass any other condition.
 pub(super) const OTHER_SHARE: f64 = 0.5;
+/// The length from which a prefix is assumed to be rare.
+const RARE_PREFIX_CHARS: usize = 3;
 /// The factor by which a frequent value must exceed a rare one for the difference to matter.
 const SKEW: f64 = 4.0;
 
@@ -119,6 +121,11 @@ struct Interval<'e> {
     high: f64,
 }
 
+/// Returns the assumed share of texts that have a prefix of this many characters.
+fn prefix_share(length: usize) -> f64 {
+    if length < RARE_PREFIX_CHARS { EQUAL_SHARE } else { UNSEEN_SHARE }
+}
+
 fn has_parameter(e: &Expr) -> bool {
     e.any(&mut |it| matches!(it, Expr::Param(_)))
 }
@@ -183,7 +190,19 @@ impl<'a> Estimator<'a> {
         columns: Columns<'_, '_>,
     ) -> f64 {
         let (mut share, mut intervals) = (1.0, Vec::<Interval<'e>>::new());
+        let mut texts = Vec::<(&Expr, &str)>::new();
         for condition in conditions {
+            if let Some((operand, bound)) = Self::text_bound(condition, columns) {
+                match texts.iter().find(|(known, _)| *known == operand) {
+                    Some((_, other)) => {
+                        let same = other.chars().zip(bound.chars()).take_while(|(a, b)| a == b);
+                        share *= prefix_share(same.count()) / BOUND_SHARE;
+                    }
+                    None => share *= BOUND_SHARE,
+                }
+                texts.push((operand, bound));
+                continue;
+            }
             let Some(new) = self.interval(condition, columns) else {
                 share *= maybe_grow(|| self.share(condition, columns)).clamp(0.0, 1.0);
                 continue;
@@ -207,6 +226,18 @@ impl<'a> Estimator<'a> {
         match [a, b].map(|e| reads(e, |id| columns(id).is_some())) {
             [true, false] => Some((a, *op, b)),
             [false, true] => Some((b, op.swapped(), a)),
+            _ => None,
+        }
+    }
+
+    /// Reads a condition as a constant bound on a text, which has no histogram.
+    fn text_bound<'e>(
+        condition: &'e Expr,
+        columns: Columns<'_, '_>,
+    ) -> Option<(&'e Expr, &'e str)> {
+        match Self::comparison(condition, columns)? {
+            (_, CmpOp::Eq | CmpOp::NotEq, _) => None,
+            (operand, _, Expr::Const(Datum::Text(bound))) => Some((operand, bound)),
             _ => None,
         }
     }
@@ -301,6 +332,7 @@ impl<'a> Estimator<'a> {
                     left.iter().map(|e| estimate_of(e, columns).average_share()).product();
                 share * self.rows_of_slot(*slot)
             }
+            e if let Some((_, prefix)) = required_prefix(e) => prefix_share(prefix.chars().count()),
             Expr::Call(function, args) if matches!(function.0.name, "like" | "ilike") => {
                 match args.get(1) {
                     Some(Expr::Const(Datum::Text(pattern))) if !pattern.starts_with(['%', '_']) => {
@@ -312,7 +344,6 @@ impl<'a> Estimator<'a> {
                     }
                 }
             }
-            e if required_prefix(e).is_some() => EQUAL_SHARE,
             _ => OTHER_SHARE,
         }
     }

@@ -102,3 +102,25 @@ fn random_pages_are_the_same_after_a_switch() {
     }
     assert!(!switches.contains(&0), "seed {seed}: the switches by kind are {switches:?}");
 }
+
+#[test]
+fn a_page_for_a_long_prefix_starts_with_its_matches() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE p (id int PRIMARY KEY, name text, INDEX (name));
+         CREATE TABLE c (id int PRIMARY KEY, parent int, INDEX (parent));
+         INSERT INTO p SELECT n, 'p' || (10000 + n) FROM generate_series(0, 4999) n;
+         INSERT INTO c SELECT n, n % 5000 FROM generate_series(0, 4999) n; ANALYZE",
+    ));
+    for condition in ["LIKE 'p14000%'", "BETWEEN 'p14000' AND 'p14001'"] {
+        let query = format!(
+            "EXPLAIN ANALYZE SELECT c.id FROM c JOIN p ON p.id = parent WHERE name {condition}
+             ORDER BY c.id LIMIT 1"
+        );
+        let plan = block_on(rows(&mut session, &query));
+        let read = plan.iter().find_map(|it| it.strip_prefix("total rows read: ")).unwrap();
+        assert!(read.parse::<u64>().unwrap() < 10, "{query}: {plan:#?}");
+    }
+}
