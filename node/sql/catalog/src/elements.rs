@@ -288,6 +288,20 @@ pub struct Statistics {
     pub collected_nanos: u64,
     #[prost(message, repeated, tag = "3")]
     pub columns: Vec<ColumnStatistics>,
+    /// Written from `Version::V0_2` on.
+    #[prost(message, repeated, tag = "4")]
+    pub expressions: Vec<ExpressionStatistics>,
+}
+
+/// The statistics of an expression in the key of an index.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ExpressionStatistics {
+    /// The expression as the index stores it. After a rename it matches none.
+    #[prost(string, tag = "1")]
+    pub text: String,
+    /// The statistics of its values, with the column 0.
+    #[prost(message, required, tag = "2")]
+    pub values: ColumnStatistics,
 }
 
 /// The statistics of one column.
@@ -390,5 +404,28 @@ impl SecondaryIndex {
             && self.predicate.is_none()
             && self.key.len() == columns.len()
             && columns.iter().all(|id| self.key.iter().any(|part| part.column == *id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_of_statistics_is_frozen() {
+        let stored =
+            b"\x08\x09\x10\x01\x1a\x04\x08\x01\x10\x09\x22\x17\x0a\x02-a\x12\x11\x10\x03\x18\x02\
+            \x22\x0b\x08\x07\x12\x04\x05\0\0\0\x1a\x01\x04";
+        let distribution =
+            Distribution { sampled: 7, frequent: vec![5], counts: vec![4], bounds: Vec::new() };
+        let values =
+            ColumnStatistics { column: 0, distinct: 3, nulls: 2, distribution: Some(distribution) };
+        let statistics = Statistics {
+            rows: 9,
+            collected_nanos: 1,
+            columns: vec![ColumnStatistics { column: 1, distinct: 9, ..Default::default() }],
+            expressions: vec![ExpressionStatistics { text: "-a".to_owned(), values }],
+        };
+        assert_eq!(Statistics::decode(&stored[..]), Ok(statistics));
     }
 }

@@ -4,18 +4,22 @@
 //! for intents. The number of distinct values is estimated from their smallest hashes, and their
 //! distribution from a sample, both in constant memory.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
 
 use crdb_keys::encoding::next_key;
 use crdb_keys::{Key, Span, layout};
 use crdb_kv::{ReadOptions, TxnError, TxnOptions};
 use crdb_settings::{AUTOMATIC_STATISTICS, CLUSTER_VERSION, Version};
 use crdb_sql_catalog::distribution::Sample;
-use crdb_sql_catalog::elements::{ColumnStatistics, Statistics};
+use crdb_sql_catalog::elements::{ColumnStatistics, ExpressionStatistics, Statistics};
 use crdb_sql_catalog::encoding::{RowDecoder, is_key_type};
 use crdb_sql_catalog::{CatalogData, DescState, TableDesc};
+use crdb_sql_expr::{EvalCtx, Expr};
+use crdb_sql_plan::analyze::readable_indexes;
 use crdb_sql_runtime::activity::CancelFlag;
+use crdb_sql_runtime::context::SessionInfo;
 use crdb_sql_runtime::kv::{Batch, Reply, txn_error};
 use crdb_sql_runtime::stale_tables::Staleness;
 use crdb_sql_runtime::yield_budget::YieldBudget;
@@ -147,8 +151,9 @@ impl SchemaChanger {
                 .table_by_id(table.id)
                 .is_some_and(|it| snapshot.has_constrained_replicas(it))
             {
-                let distributions =
-                    statistics.columns.iter_mut().flat_map(|it| &mut it.distribution);
+                let computed = statistics.expressions.iter_mut().map(|it| &mut it.values);
+                let all = statistics.columns.iter_mut().chain(computed);
+                let distributions = all.flat_map(|it| &mut it.distribution);
                 distributions.for_each(|it| it.bounds.clear());
             }
             // No statement has to wait for this, so `modified` stays.
@@ -166,12 +171,19 @@ impl SchemaChanger {
         options: ReadOptions,
         cancel: &CancelFlag,
     ) -> Result<Unblocked<Statistics>> {
-        let wanted: Vec<bool> =
+        let expressions = self.indexed_expressions(table).await?;
+        let mut wanted: Vec<bool> =
             table.columns.iter().map(|column| is_key_type(column.spec.ty)).collect();
+        // The values of the expressions follow the columns.
+        let width = wanted.len();
+        let mut sampled = self.sampled_columns(table, &wanted);
+        sampled.extend(width..width + expressions.len());
+        let mut operands = Vec::new();
+        expressions.iter().for_each(|(_, e)| e.columns(&mut operands));
+        wanted.iter_mut().enumerate().for_each(|(at, it)| *it |= operands.contains(&at));
         let (decoder, size) = (RowDecoder::new(table, &wanted), self.node.limits.statistics_hashes);
         let (mut sketches, mut rows, mut row) =
-            (vec![Sketch::default(); wanted.len()], 0, Vec::new());
-        let sampled = self.sampled_columns(table, &wanted);
+            (vec![Sketch::default(); width + expressions.len()], 0, Vec::new());
         let mut sample = Sample::new(sampled, self.node.limits.statistics_sample_rows);
         let mut budget = YieldBudget::new(&self.node, cancel);
         let mut spans = vec![layout::index_span(table.id, table.primary.id)];
@@ -182,23 +194,58 @@ impl SchemaChanger {
             };
             for pair in { reply }.page(0)?.into_rows(&mut spans) {
                 budget.spend().await?;
+                row.truncate(width);
                 decoder.decode_into(&mut row, &pair.key, &pair.value)?;
+                for (_, e) in &expressions {
+                    // It may fail on a row outside its partial index.
+                    let value = e.eval(&EvalCtx::new(&self.node.neutral_env), &row);
+                    row.push(value.unwrap_or_default());
+                }
                 sketches.iter_mut().zip(&row).for_each(|(sketch, value)| sketch.add(value, size));
                 sample.add(&row);
                 rows += 1;
             }
         }
-        let mut columns = Vec::new();
-        for (at, (column, sketch)) in table.columns.iter().zip(sketches).enumerate() {
+        let mut all = Vec::new();
+        for (at, sketch) in sketches.iter().enumerate() {
             budget.spend().await?;
-            columns.extend(is_key_type(column.spec.ty).then(|| ColumnStatistics {
-                column: column.id,
+            all.push(ColumnStatistics {
+                column: table.columns.get(at).map_or(0, |it| it.id),
                 distinct: sketch.distinct(size).min(rows - sketch.nulls),
                 nulls: sketch.nulls,
                 distribution: sample.distribution(at, &self.node.limits),
-            }));
+            });
         }
-        Ok(Ok(Statistics { rows, collected_nanos: self.node.clock.wall_nanos(), columns }))
+        let computed = expressions.into_iter().zip(all.split_off(width));
+        let columns = all.into_iter().zip(&table.columns).filter(|(_, it)| is_key_type(it.spec.ty));
+        Ok(Ok(Statistics {
+            rows,
+            collected_nanos: self.node.clock.wall_nanos(),
+            columns: columns.map(|(it, _)| it).collect(),
+            expressions: computed
+                .map(|((text, _), values)| ExpressionStatistics { text, values })
+                .collect(),
+        }))
+    }
+
+    /// Lists the expressions in the keys of a table's indexes that get statistics, with their texts.
+    async fn indexed_expressions(&self, table: &TableDesc) -> Result<Vec<(String, Expr)>> {
+        let mut parts = table.elements.indexes.iter().flat_map(|index| &index.key);
+        if self.node.settings.get(CLUSTER_VERSION) < Version::V0_2
+            || parts.all(|it| it.expression.is_none())
+        {
+            return Ok(Vec::new());
+        }
+        let catalog = self.node.catalog().pin().await?.data();
+        // The expressions name the types of this catalog, and read the columns by their positions.
+        let current = catalog.table_by_id(table.id).filter(|it| it.columns == table.columns);
+        let Some(current) = current else { return Ok(Vec::new()) };
+        let info = SessionInfo::of_job(&self.node, Arc::clone(&catalog));
+        let indexes = readable_indexes(info.analysis(), &catalog, current)?;
+        let all = indexes.iter().flat_map(|it| it.described_expressions());
+        let distinct: BTreeMap<_, _> =
+            all.filter_map(|(e, part)| Some((part.expression.clone()?, e.clone()))).collect();
+        Ok(distinct.into_iter().take(self.node.limits.statistics_columns).collect())
     }
 
     /// Reads the first rows of a span in a transaction of their own.

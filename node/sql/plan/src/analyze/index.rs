@@ -83,6 +83,15 @@ fn literal_time(e: &Raw, env: &Env) -> Option<Raw> {
     lower(e.clone()).and_then(|e| e.eval(&ctx, &[])).ok().map(Raw::Const)
 }
 
+/// Plans the indexes of a table that queries may read.
+pub fn readable_indexes(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    table: &Arc<TableDesc>,
+) -> Result<Vec<Arc<IndexPlan>>> {
+    Ok(Analyzer::new(info, catalog, Vec::new()).table_scan(table)?.indexes)
+}
+
 impl Analyzer<'_> {
     /// Analyzes an expression over the row of `table` under the settings `env`, with its time
     /// literals evaluated.

@@ -80,7 +80,7 @@ use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 pub use create_view::{new_condition, new_view};
 pub use early_needs::check_early_needs;
 pub use enums::{find_enum, named_enums, undefined_type, with_renamed_labels, with_renamed_types};
-pub use index::{add_index, is_index_name};
+pub use index::{add_index, is_index_name, readable_indexes};
 pub use names::{
     display_name, index_name, inspected_table, new_name, object_name, table_name,
     undefined_database, user_relation, user_table,

@@ -161,7 +161,7 @@ struct Selection<'a> {
 
 impl Selection<'_> {
     fn share<'e>(&self, conditions: impl IntoIterator<Item = &'e Expr>) -> f64 {
-        let columns = |at| ColumnEstimate::of(&self.base.table, at, self.base.policy.is_some());
+        let columns = |at| ColumnEstimate::of(self.base, at, self.base.policy.is_some());
         self.optimizer.estimator.shares(conditions, &columns)
     }
 
@@ -482,7 +482,7 @@ pub(crate) fn plan_probe(mut scan: Scan, values: &[Expr], filter: Expr) -> Scan 
         let scan = Scan { access: index.map_or(Access::Primary, Access::Index), ..scan.clone() };
         let (space, fixed) = KeyLookup::new(&scan, values.iter())?.key_space(&scan);
         let distinct =
-            |e: &Expr| estimate_of(e, &|at| ColumnEstimate::of(&scan.table, at, false)).distinct;
+            |e: &Expr| estimate_of(e, &|at| ColumnEstimate::of(&scan, at, false)).distinct;
         let values: f64 = space.key().iter().take(fixed).filter_map(distinct).product();
         let entries = if fixed == space.columns().len() {
             1.0

@@ -49,7 +49,7 @@ pub(super) fn column_of(node: &Node, id: ColumnId) -> Option<ColumnEstimate<'_>>
 }
 
 fn scan_column(scan: &TableScan, id: ColumnId) -> Option<ColumnEstimate<'_>> {
-    ColumnEstimate::of(&scan.source.table, id.checked_sub(scan.first)?, scan.policy.is_some())
+    ColumnEstimate::of(&scan.source, id.checked_sub(scan.first)?, scan.policy.is_some())
 }
 
 /// Returns the rows of a set-returning function.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::distribution::Distribution;
+use crdb_sql_catalog::elements::ColumnStatistics;
 use crdb_sql_expr::{CmpOp, Env, EvalCtx, Expr};
 use crdb_value::stack::maybe_grow;
 use crdb_value::{Category, Datum, SqlType, TypeSpec};
@@ -46,35 +47,94 @@ pub(super) struct ColumnEstimate<'a> {
     null_share: Option<f64>,
     spec: Option<TypeSpec>,
     distribution: Option<&'a Distribution>,
+    origin: Origin<'a>,
+}
+
+/// The source of the values that an estimate describes.
+#[derive(Clone, Copy, Default)]
+enum Origin<'a> {
+    /// The column of a scan at a position. With `has_policy` its values stay hidden.
+    Column {
+        scan: &'a Scan,
+        at: usize,
+        has_policy: bool,
+    },
+    IndexedExpression,
+    #[default]
+    Other,
 }
 
 impl<'a> ColumnEstimate<'a> {
     /// Estimates a column of a table. With `has_policy` its values stay hidden, also from EXPLAIN.
-    pub(super) fn of(table: &'a TableDesc, at: usize, has_policy: bool) -> Option<Self> {
-        let (column, rows) = (table.columns.get(at)?, table_rows(table));
+    pub(super) fn of(scan: &'a Scan, at: usize, has_policy: bool) -> Option<Self> {
+        let table = &*scan.table;
+        let column = table.columns.get(at)?;
         let statistics = table.elements.statistics.iter().filter(|it| it.rows > 0);
         let stored = statistics.flat_map(|it| &it.columns).find(|it| it.column == column.id);
         let is_unique = table.is_primary_key(&[column.id])
             || table.elements.public_indexes().any(|index| index.is_unique_on(&[column.id]));
-        let assumed = if column.spec.ty == SqlType::Bool { 2.0 } else { 1.0 / EQUAL_SHARE };
+        let estimate = Self::of_values(table, column.spec, stored, (is_unique, has_policy));
         Some(Self {
-            distinct: Some(if is_unique {
-                rows
-            } else {
-                stored.map_or(assumed, |it| float(it.distinct.max(1)))
-            }),
-            table_rows: Some(rows),
-            null_share: stored
-                .map(|it| float(it.nulls) / rows)
-                .or((!column.nullable).then_some(0.0)),
-            spec: Some(column.spec),
-            distribution: stored.and_then(|it| it.distribution.as_ref()).filter(|_| !has_policy),
+            null_share: estimate.null_share.or((!column.nullable).then_some(0.0)),
+            origin: Origin::Column { scan, at, has_policy },
+            ..estimate
         })
+    }
+
+    fn of_values(
+        table: &TableDesc,
+        spec: TypeSpec,
+        stored: Option<&'a ColumnStatistics>,
+        (is_unique, has_policy): (bool, bool),
+    ) -> Self {
+        let rows = table_rows(table);
+        let assumed = if spec.ty == SqlType::Bool { 2.0 } else { 1.0 / EQUAL_SHARE };
+        let distinct = stored.map_or(assumed, |it| float(it.distinct.max(1)));
+        Self {
+            distinct: Some(if is_unique { rows } else { distinct }),
+            table_rows: Some(rows),
+            null_share: stored.map(|it| float(it.nulls) / rows),
+            spec: Some(spec),
+            distribution: stored.and_then(|it| it.distribution.as_ref()).filter(|_| !has_policy),
+            origin: Origin::Other,
+        }
+    }
+
+    /// Estimates an expression, if an index has it in its key.
+    fn of_indexed(e: &Expr, columns: Columns<'_, 'a>) -> Option<Self> {
+        let mut ids = Vec::new();
+        e.columns(&mut ids);
+        let first = columns(*ids.first()?)?;
+        let Origin::Column { scan, has_policy, .. } = first.origin else { return None };
+        if scan.indexes.iter().all(|it| it.expressions.is_empty()) {
+            return None;
+        }
+        let position = |id| match columns(id)?.origin {
+            Origin::Column { scan: own, at, .. } if std::ptr::eq(own, scan) => Some(at),
+            _ => None,
+        };
+        let mut own = ids.iter().all(|id| position(*id).is_some()).then(|| e.clone())?;
+        rename(&mut own, &position);
+        let (index, part) = scan.indexes.iter().find_map(|index| {
+            let found = index.described_expressions().find(|(it, _)| **it == own);
+            found.map(|(_, part)| (&index.layout.desc, part))
+        })?;
+        let statistics = scan.table.elements.statistics.iter().filter(|it| it.rows > 0);
+        let mut all = statistics.flat_map(|it| &it.expressions);
+        let stored = all.find(|it| Some(&it.text) == part.expression.as_ref()).map(|it| &it.values);
+        let spec = TypeSpec::plain(SqlType::from_stored_oid(part.type_oid)?);
+        let is_unique = index.unique && index.key.len() == 1;
+        let mut estimate = Self::of_values(&scan.table, spec, stored, (is_unique, has_policy));
+        // An expression such as `lower(email)` keeps most values apart.
+        if stored.is_none() && !is_unique && spec.ty != SqlType::Bool {
+            estimate.distinct = estimate.distinct.zip(first.distinct).map(|(a, b)| a.max(b));
+        }
+        Some(Self { origin: Origin::IndexedExpression, ..estimate })
     }
 
     /// Returns the estimate for a column that only resembles this one.
     pub(super) fn without_values(self) -> Self {
-        Self { distribution: None, ..self }
+        Self { distribution: None, origin: Origin::Other, ..self }
     }
 
     fn set_share(self) -> f64 {
@@ -89,14 +149,16 @@ impl<'a> ColumnEstimate<'a> {
 /// A function that returns the estimate of a column, or `None` for one of an outer query.
 pub(super) type Columns<'c, 'a> = &'c dyn Fn(ColumnId) -> Option<ColumnEstimate<'a>>;
 
-/// Returns the estimate of a column, also through a cast.
+/// Returns the estimate of an indexed expression, or of a column, also through a cast.
 pub(super) fn estimate_of<'a>(e: &Expr, columns: Columns<'_, 'a>) -> ColumnEstimate<'a> {
-    let column = if let Expr::Cast { expr, .. } = e { expr } else { e };
-    if let Expr::Column(id) = column {
-        columns(*id).unwrap_or_default()
-    } else {
-        ColumnEstimate::default()
-    }
+    let of_column = |e: &Expr| if let Expr::Column(id) = e { columns(*id) } else { None };
+    let estimate = match e {
+        Expr::Column(_) => of_column(e),
+        Expr::Cast { expr, .. } => ColumnEstimate::of_indexed(e, columns)
+            .or_else(|| of_column(expr).map(|it| ColumnEstimate { origin: Origin::Other, ..it })),
+        _ => ColumnEstimate::of_indexed(e, columns),
+    };
+    estimate.unwrap_or_default()
 }
 
 /// The source of all estimates for one statement.
@@ -266,6 +328,9 @@ impl<'a> Estimator<'a> {
         }
         let stored = match (operand, value, column.spec) {
             (Expr::Column(_), Expr::Const(value), _) => value.clone(),
+            (_, Expr::Const(value), _) if matches!(column.origin, Origin::IndexedExpression) => {
+                value.clone()
+            }
             (_, Expr::Const(value), Some(spec)) if spec.ty == SqlType::Bpchar => {
                 Padding::of(spec, spec.ty).pad(value)
             }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdb_keys::{Span, layout};
+use crdb_sql_catalog::elements::IndexKeyPart;
 use crdb_sql_catalog::{IndexLayout, KeyColumn, RowPartitions, TableDesc};
 use crdb_sql_expr::Expr;
 
@@ -25,6 +26,12 @@ pub struct IndexPlan {
 }
 
 impl IndexPlan {
+    /// Lists the expressions in the key, each with its stored description.
+    pub fn described_expressions(&self) -> impl Iterator<Item = (&Expr, &IndexKeyPart)> {
+        let parts = self.layout.desc.key.iter().filter(|it| it.expression.is_some());
+        self.expressions.iter().zip(parts)
+    }
+
     /// Lists the tests that follow from a query's simplified conditions, in the index's own form.
     pub(crate) fn passed_tests(&self, conditions: &[Expr]) -> Vec<Expr> {
         let follows = |conjuncts: &[Expr]| conjuncts.iter().all(|it| conditions.contains(it));

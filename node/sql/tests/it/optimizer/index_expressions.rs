@@ -83,3 +83,31 @@ fn a_query_that_tests_an_indexed_boolean_expression_uses_the_index() {
         block_on(rows(&mut session, "DROP INDEX i"));
     }
 }
+
+#[test]
+fn an_indexed_expression_has_statistics() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE t (k int PRIMARY KEY, email text, data jsonb, n int);
+         INSERT INTO t SELECT k, 'U' || k, jsonb_build_object('kind', least(k, 3), 'id', k), k % 2
+             FROM generate_series(1, 2000) k;
+         CREATE INDEX ON t ((data->>'kind'), ((data->>'id')::int));
+         CREATE INDEX ON t ((k / n)) WHERE n <> 0; ANALYZE t;
+         CREATE INDEX ON t (lower(email))",
+    ));
+    for (condition, expected) in [
+        ("data->>'kind' = '1'", 1..=1),
+        ("data->>'kind' = '3'", 1990..=2000),
+        ("(data->>'id')::int > 1500", 450..=550),
+        ("n <> 0 AND k / n = 7", 1..=1),
+        // This index is newer than the statistics.
+        ("lower(email) = 'u7'", 1..=1),
+    ] {
+        let plan =
+            block_on(rows(&mut session, &format!("EXPLAIN SELECT * FROM t WHERE {condition}")));
+        let count = plan.iter().find_map(|it| it.split_once("estimated row count: "));
+        assert!(expected.contains(&count.unwrap().1.parse().unwrap()), "{condition}: {plan:#?}");
+    }
+}
