@@ -231,9 +231,17 @@ impl Generator {
                 "FULL JOIN",
             ]);
             let is_lateral = depth > 0 && matches!(kind, "JOIN" | "LEFT JOIN") && self.one_in(6);
+            let earlier = [own.as_slice(), outer].concat();
             let (right, aliases) = match is_lateral {
-                true => self.derived("LATERAL", depth - 1, &[own.as_slice(), outer].concat()),
-                false if depth > 0 && self.one_in(8) => self.nested_join(outer),
+                true if self.one_in(4) => {
+                    let lateral = self.derived("LATERAL", 0, &earlier);
+                    self.nested_join(lateral, outer)
+                }
+                true => self.derived("LATERAL", depth - 1, &earlier),
+                false if depth > 0 && self.one_in(8) => {
+                    let table = self.source(0, outer);
+                    self.nested_join(table, outer)
+                }
                 false => self.source(depth, outer),
             };
             let mut on = format!("{} = {}", self.column(&own), self.column(&aliases));
@@ -250,8 +258,10 @@ impl Generator {
         (from, own)
     }
 
-    fn nested_join(&mut self, outer: &Scope) -> (String, Scope) {
-        let ((left, a), (right, b)) = (self.source(0, outer), self.source(0, outer));
+    fn nested_join(&mut self, item: (String, Scope), outer: &Scope) -> (String, Scope) {
+        let mut items = [item, self.source(0, outer)];
+        items.shuffle(&mut self.rng);
+        let [(left, a), (right, b)] = items;
         let kind = self.pick(&["JOIN", "LEFT JOIN"]);
         (
             format!("({left} {kind} {right} ON {} = {})", self.column(&a), self.column(&b)),
@@ -322,6 +332,8 @@ impl Generator {
             1 | 2 => {
                 format!("{not} ({} OR {})", self.condition(depth, scope), self.condition(0, scope))
             }
+            // It is volatile, but as true as its first part.
+            3 if self.one_in(3) => format!("({column} {op} 2 OR clock_timestamp() < '1900-01-01')"),
             3 => format!("{column} IS {not} NULL"),
             4 => format!("{column} {not} IN ({})", self.list(3, ", ", Self::value)),
             5 => format!(
