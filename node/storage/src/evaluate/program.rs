@@ -54,6 +54,7 @@ pub(super) struct ProgramRun<'a> {
     work: u64,
     max_work: u64,
     max_held_bytes: usize,
+    max_rows_read: u64,
     is_full: bool,
     result: kv::ProgramResult,
 }
@@ -86,6 +87,7 @@ impl<'a> ProgramRun<'a> {
             work: scan.program.len() as u64 * WORK_PER_OPERATION,
             max_work: limits.program_work.saturating_sub(spent_work),
             max_held_bytes: limits.program_bytes,
+            max_rows_read: if scan.max_rows_read == 0 { u64::MAX } else { scan.max_rows_read },
             is_full: false,
             result: kv::ProgramResult::default(),
         }))
@@ -100,7 +102,9 @@ impl<'a> ProgramRun<'a> {
         let work = self.operations.saturating_mul(WORK_PER_OPERATION + bytes);
         self.work = self.work.saturating_add(work);
         let row = self.program.process(key, value);
-        self.is_full = self.work >= self.max_work || row.held_bytes >= self.max_held_bytes;
+        self.is_full = self.work >= self.max_work
+            || row.held_bytes >= self.max_held_bytes
+            || self.result.rows_read >= self.max_rows_read;
         row.value
     }
 

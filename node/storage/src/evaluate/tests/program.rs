@@ -62,16 +62,17 @@ fn versions_and_intents() -> (MemoryEngine, kv::BatchHeader) {
 fn a_program_sees_each_visible_row_once_whichever_limit_stops_the_scan() {
     let (engine, header) = versions_and_intents();
     let base = Limits { intent_page: 3, ..Limits::default() };
-    for (limits, max_rows, pages) in [
-        (base, 0, 1),
-        (base, 5, 3),
-        (Limits { intent_page_bytes: 1, ..base }, 0, 1),
-        (Limits { program_work: 1, ..base }, 0, 80),
-        (Limits { program_bytes: 20, ..base }, 0, 4),
-        (Limits { scan_keys: 25, ..base }, 0, 4),
+    for (limits, (max_rows, max_rows_read), pages) in [
+        (base, (0, 0), 1),
+        (base, (5, 0), 3),
+        (base, (0, 30), 3),
+        (Limits { intent_page_bytes: 1, ..base }, (0, 0), 1),
+        (Limits { program_work: 1, ..base }, (0, 0), 80),
+        (Limits { program_bytes: 20, ..base }, (0, 0), 4),
+        (Limits { scan_keys: 25, ..base }, (0, 0), 4),
     ] {
         for reverse in [false, true] {
-            let mut scan = kv::ScanRequest { max_rows, reverse, ..counting_scan() };
+            let mut scan = kv::ScanRequest { max_rows, max_rows_read, reverse, ..counting_scan() };
             let (mut returned, mut others, mut read, mut own, mut sent) = (0, 0, 0, 0, 0);
             loop {
                 let page = send(&engine, &header, scan.clone(), limits).unwrap();
