@@ -1,7 +1,8 @@
 //! The switch from a scan that should stop early under a LIMIT, to a plan that reads all matches.
 //!
 //! The planner assumes that matches are spread evenly over a scan. If they are not, the scan ends
-//! at its budget, its rows are discarded, and the other plan runs instead.
+//! at its budget, its rows are discarded, and the other plan runs instead. A probe after a smaller
+//! budget switches at once if the matches are far fewer than estimated.
 //!
 //! Invariant: no row is returned while the switch is possible, so none is returned twice.
 
@@ -15,6 +16,7 @@ use super::op::{BuildFn, NextBatch, Op, Operator};
 
 /// The input of a LIMIT that has a fallback.
 pub(super) struct FallbackOp<'p> {
+    plan: &'p Plan,
     input: Op<'p>,
     /// The address of the scan that drives `input`, and the fallback, until the first batch.
     fallback: Option<(usize, &'p LimitFallback)>,
@@ -24,9 +26,9 @@ pub(super) struct FallbackOp<'p> {
 }
 
 impl<'p> FallbackOp<'p> {
-    pub(super) fn new(input: &'p Plan, fallback: &'p LimitFallback, build: BuildFn) -> Self {
-        let fallback = input.driving_scan().map(|scan| (scan.address(), fallback));
-        Self { input: build(input), fallback, build, limit_hint: None, is_done: false }
+    pub(super) fn new(plan: &'p Plan, fallback: &'p LimitFallback, build: BuildFn) -> Self {
+        let fallback = plan.driving_scan().map(|scan| (scan.address(), fallback));
+        Self { plan, input: build(plan), fallback, build, limit_hint: None, is_done: false }
     }
 
     /// Reads the rows that the LIMIT wants, or as many as fit in one batch.
@@ -43,23 +45,66 @@ impl<'p> FallbackOp<'p> {
         }
         Ok(rows)
     }
+
+    /// Returns the first batch, or `None` if `scan` has ended early because `budget` rows were read.
+    async fn first_batch_within(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        scan: usize,
+        budget: usize,
+    ) -> Result<Option<Vec<Row>>> {
+        let until = ctx.txn.rows_read.saturating_add(budget as u64);
+        let outer = ctx.scan_budget.replace(ScanBudget { scan, until, is_spent: false });
+        let rows = self.first_batch(ctx).await;
+        let own = std::mem::replace(&mut ctx.scan_budget, outer);
+        // The last group of a scan that has ended early is incomplete, and may have failed.
+        let is_final = rows.as_ref().is_err_and(|error| !ctx.may_defer(error));
+        if is_final || own.is_none_or(|it| !it.is_spent) { rows.map(Some) } else { Ok(None) }
+    }
+
+    fn start(&mut self, plan: &'p Plan) {
+        (self.input, self.is_done) = ((self.build)(plan), false);
+        self.limit_hint.into_iter().for_each(|rows| self.input.set_limit_hint(rows));
+    }
+
+    /// Runs the first plan until it has the first batch, or returns `None` if it is to be replaced.
+    async fn try_first_plan(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        scan: usize,
+        fallback: &LimitFallback,
+    ) -> Result<Option<Vec<Row>>> {
+        if let Some(probe) = &fallback.probe {
+            let rows = self.first_batch_within(ctx, scan, probe.after).await?;
+            if rows.is_some() || has_few_keys(ctx, (self.build)(&probe.scan), probe.keys).await? {
+                return Ok(rows);
+            }
+            self.start(self.plan);
+        }
+        self.first_batch_within(ctx, scan, fallback.after).await
+    }
+}
+
+/// Whether a scan has fewer than `keys` rows.
+async fn has_few_keys(ctx: &mut ExecCtx<'_>, mut scan: Op<'_>, keys: usize) -> Result<bool> {
+    scan.set_limit_hint(keys as u64);
+    let mut found = 0;
+    while found < keys
+        && let Some(rows) = scan.next_wanting(ctx, keys - found).await?
+    {
+        found += rows.len();
+    }
+    Ok(found < keys)
 }
 
 impl Operator for FallbackOp<'_> {
     fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
         Box::pin(async move {
             if let Some((scan, fallback)) = self.fallback.take() {
-                let until = ctx.txn.rows_read.saturating_add(fallback.after as u64);
-                let outer = ctx.scan_budget.replace(ScanBudget { scan, until, is_spent: false });
-                let rows = self.first_batch(ctx).await;
-                let own = std::mem::replace(&mut ctx.scan_budget, outer);
-                // The last group of a scan that has ended early is incomplete, and may have failed.
-                let is_final = rows.as_ref().is_err_and(|error| !ctx.may_defer(error));
-                if is_final || own.is_none_or(|it| !it.is_spent) {
-                    return rows.map(Some);
+                match self.try_first_plan(ctx, scan, fallback).await? {
+                    Some(rows) => return Ok(Some(rows)),
+                    None => self.start(&fallback.input),
                 }
-                (self.input, self.is_done) = ((self.build)(&fallback.input), false);
-                self.limit_hint.into_iter().for_each(|rows| self.input.set_limit_hint(rows));
             }
             if self.is_done { Ok(None) } else { self.input.next(ctx).await }
         })

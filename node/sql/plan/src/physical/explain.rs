@@ -295,6 +295,10 @@ impl<'a> Explainer<'a> {
             Plan::Merge { inputs, .. } => over("union all (ordered)", &inputs.each_ref()),
             Plan::Limit { input, fallback, .. } => {
                 let mut limit = over("limit", &[input]);
+                let probe = fallback.as_ref().and_then(|it| it.probe.as_ref()).map(|it| &it.scan);
+                limit.inputs.extend(probe.filter(|it| self.has_run(it)).map(|plan| {
+                    Operator::new("count of the matches", vec![self.plan(plan, ParentWork::Limit)])
+                }));
                 let fallback = fallback.as_ref().map(|it| &it.input).filter(|it| self.has_run(it));
                 limit.inputs.extend(fallback.map(|plan| {
                     let input = self.plan(plan, ParentWork::Limit);

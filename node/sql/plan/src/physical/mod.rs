@@ -39,7 +39,7 @@ pub use profile::{Profile, Work};
 pub use program::ScanPushdown;
 pub use query::{
     AdvisoryMode, ApplyItem, ApplyKind, BlockingFn, Grouping, HashFallback, Join, JoinKind,
-    JoinStrategy, LimitFallback, LookupFallback, MergeKey, Plan, QueryPlan, Recursive,
+    JoinStrategy, LimitFallback, LimitProbe, LookupFallback, MergeKey, Plan, QueryPlan, Recursive,
     SequenceDraw, SetKind, ShowPlan, SizedPart, SlotKind, SlotPlan, SubqueryKind,
 };
 pub use row_lock::{LockTarget, LockWait, RowLock};

@@ -130,6 +130,18 @@ pub struct LimitFallback {
     pub after: usize,
     /// The same rows with the same columns, from a plan for all of them.
     pub input: Plan,
+    pub probe: Option<LimitProbe>,
+}
+
+/// The test whether a [`LimitFallback`] has far fewer rows than estimated, and so takes over early.
+#[derive(Clone, Debug)]
+pub struct LimitProbe {
+    /// The number of rows that are read before the test.
+    pub after: usize,
+    /// The index entries from which the fallback starts.
+    pub scan: Plan,
+    /// The number of them below which it takes over.
+    pub keys: usize,
 }
 
 /// The algorithm of a join. Each returns the matches in the order of the left rows.

@@ -124,3 +124,31 @@ fn a_page_for_a_long_prefix_starts_with_its_matches() {
         assert!(read.parse::<u64>().unwrap() < 10, "{query}: {plan:#?}");
     }
 }
+
+#[test]
+fn a_page_of_far_fewer_matches_than_estimated_switches_early() {
+    let cluster =
+        Cluster::with(1, (Limits::default(), crdb_kv::Limits::default()), |local| local).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE p (id int PRIMARY KEY, name text, v int, INDEX (name));
+         CREATE TABLE c (id int PRIMARY KEY, parent int, INDEX (parent));
+         INSERT INTO p SELECT n, 'p' || (10000 + n), n FROM generate_series(0, 9999) n;
+         INSERT INTO c SELECT n, n FROM generate_series(0, 9999) n; ANALYZE",
+    ));
+    for from in ["c.id FROM c JOIN p ON p.id = parent", "v FROM p"] {
+        let order = if from.starts_with('c') { "c.id" } else { "id" };
+        // The second bound has too many matches for the probe, so the first plan starts over.
+        for (first, most) in [(9997, 1000), (1000, 5000)] {
+            let bound = format!("name >= 'p{}'", 10000 + first);
+            let query = format!("SELECT {from} WHERE {bound} ORDER BY {order} LIMIT 2");
+            let expected = [first, first + 1].map(|it| it.to_string());
+            assert_eq!(block_on(rows(&mut session, &query)), expected, "{query}");
+            let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+            let read = plan.iter().find_map(|it| it.strip_prefix("total rows read: ")).unwrap();
+            assert!(read.parse::<u64>().unwrap() < most, "{query}: {plan:#?}");
+            assert!(plan.iter().any(|it| it.ends_with("count of the matches")), "{plan:#?}");
+        }
+    }
+}
