@@ -200,6 +200,9 @@ pub(crate) fn may_fail(e: &Expr) -> bool {
         Expr::Call(function, args) if function.0.name == "date_trunc" => {
             matches!(args.as_slice(), [unit, _] if unit.is_row_independent())
         }
+        Expr::Binary(op, ..) if op.left == SqlType::Jsonb => {
+            matches!(op.name, "->" | "->>" | "@>" | "?")
+        }
         Expr::Binary(op, ..) => op.result == SqlType::Numeric && matches!(op.name, "+" | "-" | "*"),
         Expr::Call(function, args) => {
             matches!(function.0.name, "like" | "ilike" | "lower" | "upper")

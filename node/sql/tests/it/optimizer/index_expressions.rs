@@ -111,3 +111,26 @@ fn an_indexed_expression_has_statistics() {
         assert!(expected.contains(&count.unwrap().1.parse().unwrap()), "{condition}: {plan:#?}");
     }
 }
+
+#[test]
+fn a_subquery_on_an_indexed_expression_drives_its_outer_query() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE p (id int PRIMARY KEY, data jsonb, INDEX ((data->>'k')), INDEX (((data->>'k')::int)));
+         CREATE TABLE c (parent int, n int, PRIMARY KEY (parent, n));
+         INSERT INTO p SELECT n, jsonb_build_object('k', n) FROM generate_series(1, 1000) n;
+         INSERT INTO c SELECT n / 2, n FROM generate_series(1, 2000) n; ANALYZE",
+    ));
+    for condition in [
+        "parent IN (SELECT id FROM p WHERE data->>'k' = '700')",
+        "parent IN (SELECT id FROM p WHERE (data->>'k')::int = 700)",
+        "EXISTS (SELECT FROM p WHERE id = parent AND data->>'k' = '700')",
+    ] {
+        let query = format!("SELECT n FROM c WHERE {condition}");
+        assert_eq!(block_on(rows(&mut session, &query)), ["1400", "1401"]);
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        assert!(super::rows_read::total(&plan, "rows read") < 10, "{query}: {plan:#?}");
+    }
+}

@@ -239,7 +239,7 @@ const QUERIES: &[(u64, &str)] = &[
     ),
 ];
 
-fn total(lines: &[String], of: &str) -> u64 {
+pub(super) fn total(lines: &[String], of: &str) -> u64 {
     let total = lines.iter().find_map(|line| line.strip_prefix(&format!("total {of}: ")));
     total.expect("a total").parse().unwrap()
 }
