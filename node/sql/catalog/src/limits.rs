@@ -139,6 +139,9 @@ crdb_settings::limits! {
         pub lookup_keys: usize = 512, min 1;
         /// The maximum number of rows whose matches a lookup join reads together.
         pub lookup_join_rows: usize = 8192, min 1;
+        /// The maximum number of left rows for which a semi, anti or mark join reads its right side
+        /// only until each has a match.
+        pub first_match_rows: usize = 64, min 1;
         /// The number of keys that a lookup join, or of rows that an apply join, reads at least
         /// before it becomes a hash join.
         pub lookup_join_keys_min: usize = 10_000, min 1;

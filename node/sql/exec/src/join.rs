@@ -12,6 +12,7 @@ use crdb_value::{Datum, Result, Row, RowMap, SqlError};
 use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::blocking::BlockingOp;
+use super::first_matches::keep_first_matches;
 use super::op::{BuildFn, NextBatch, Op, Operator};
 use super::probe::{pad_right, pass_limit_hint, probe};
 use super::setop::set_operation;
@@ -31,6 +32,8 @@ pub(super) struct JoinOp<'p> {
     lookup: Option<Lookup<'p>>,
     /// The alternatives to the sides, until the join has read one side.
     alternatives: &'p [LookupFallback],
+    /// Whether a hash join has not started, and has its planned inputs.
+    may_read_left_first: bool,
     /// The slot and the keys of the lookups that have replaced the left side.
     left_keys: Option<(usize, Arc<SlotRows>)>,
     /// The left rows of a lookup join that wait for a later batch.
@@ -79,6 +82,7 @@ impl<'p> JoinOp<'p> {
         Self {
             lookup,
             alternatives: &join.lookups,
+            may_read_left_first: true,
             ..Self::of_inputs(join, build(&join.left), right, build)
         }
     }
@@ -93,6 +97,7 @@ impl<'p> JoinOp<'p> {
             built: None,
             lookup: None,
             alternatives: &[],
+            may_read_left_first: false,
             left_keys: None,
             unread: Vec::new().into_iter(),
             looked_up: 0,
@@ -213,31 +218,40 @@ impl<'p> JoinOp<'p> {
         }
     }
 
-    /// Turns a hash join into a lookup join before it starts, if its left side has few rows.
-    async fn look_up_right(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let Some(right) = self.alternatives.iter().find(|it| !it.is_left) else { return Ok(()) };
+    /// Returns the whole left side if it has at most `most` rows. Otherwise they stay unread.
+    async fn few_left_rows(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        most: usize,
+    ) -> Result<Option<Vec<Row>>> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
-        while rows.len() <= right.keys_max && bytes < ctx.limits.lookup_bytes {
-            let Some(more) = self.left.next_wanting(ctx, right.keys_max + 1 - rows.len()).await?
-            else {
-                self.left = Op::new(BlockingOp::Rows(rows.into_iter()));
-                self.lookup = Some(Lookup::Slot(&right.input, right.slot, &right.keys));
-                self.alternatives = &[];
-                return Ok(());
+        while rows.len() <= most && bytes < ctx.limits.lookup_bytes {
+            let Some(more) = self.left.next_wanting(ctx, most + 1 - rows.len()).await? else {
+                return Ok(Some(rows));
             };
             bytes += more.iter().map(|row| row_memory(row)).sum::<usize>();
             rows.extend(more);
         }
-        self.unread_left(rows);
-        Ok(())
+        prepend(rows, &mut self.left);
+        Ok(None)
     }
 
-    /// Puts rows back in front of the left side.
-    fn unread_left(&mut self, rows: Vec<Row>) {
-        let first = Op::new(BlockingOp::Rows(rows.into_iter()));
-        let rest =
-            std::mem::replace(&mut self.left, Op::new(BlockingOp::Rows(Vec::new().into_iter())));
-        self.left = set_operation(SetKind::Union, true, first, rest);
+    /// Spares most of the right side of a hash join before it starts, if its left side has few rows.
+    async fn read_left_first(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        // Under a LIMIT, reading far ahead on the left could cost more than the right side.
+        let lookup = self.alternatives.iter().find(|it| !it.is_left);
+        let lookup = lookup.filter(|_| ctx.rows_wanted == usize::MAX);
+        let tested = self.join.stops_at_matches.then_some(ctx.limits.first_match_rows);
+        let Some(most) = tested.max(lookup.map(|it| it.keys_max)) else { return Ok(()) };
+        let Some(rows) = self.few_left_rows(ctx, most).await? else { return Ok(()) };
+        match lookup.filter(|it| rows.len() <= it.keys_max) {
+            Some(it) => self.lookup = Some(Lookup::Slot(&it.input, it.slot, &it.keys)),
+            None => {
+                keep_first_matches(ctx, (self.join, self.build), &rows, &mut self.right).await?
+            }
+        }
+        (self.left, self.alternatives) = (Op::new(BlockingOp::Rows(rows.into_iter())), &[]);
+        Ok(())
     }
 
     /// Returns the next left rows of a hash join.
@@ -326,7 +340,7 @@ impl<'p> JoinOp<'p> {
         let mut unread = self.next_left_batch(ctx).await?;
         unread.extend(&mut self.unread);
         self.left_done = unread.is_empty();
-        self.unread_left(unread);
+        prepend(unread, &mut self.left);
         (self.lookup, self.built, self.right) = (None, None, (self.build)(&fallback.right));
         Ok(())
     }
@@ -364,7 +378,15 @@ impl<'p> JoinOp<'p> {
         }
         // The scan's reservation for its spans ends with it.
         let before = ctx.memory;
-        let read = self.read_right(ctx).await;
+        let mut read = Ok(());
+        // With more keys, all matches of the first would come before any of the last.
+        if key_slot.is_some() && self.join.kind.tests_existence() && self.pending.len() == 1 {
+            let (plan, left) = ((self.join, self.build), self.pending.as_slice());
+            read = Box::pin(keep_first_matches(ctx, plan, left, &mut self.right)).await;
+        }
+        if read.is_ok() {
+            read = self.read_right(ctx).await;
+        }
         ctx.memory = before;
         if let Some(slot) = key_slot {
             ctx.slots.remove(slot);
@@ -378,10 +400,10 @@ impl Operator for JoinOp<'_> {
     fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
         Box::pin(async move {
             self.fall_back(ctx).await?;
-            // Under a LIMIT, reading ahead on the left could cost more than the right side.
-            let is_new = self.built.is_none() && self.spilled.is_none() && !self.left_done;
-            if is_new && !self.alternatives.is_empty() && ctx.rows_wanted == usize::MAX {
-                Box::pin(self.look_up_right(ctx)).await?;
+            let has_choice = self.join.stops_at_matches || !self.alternatives.is_empty();
+            if std::mem::take(&mut self.may_read_left_first) && has_choice && self.lookup.is_none()
+            {
+                Box::pin(self.read_left_first(ctx)).await?;
             }
             let is_lookup = self.lookup.is_some();
             if self.spilled.is_none() && !self.left_done {
@@ -452,6 +474,12 @@ impl Operator for JoinOp<'_> {
     }
 }
 
+/// Puts rows in front of those of an operator.
+pub(super) fn prepend(rows: Vec<Row>, op: &mut Op<'_>) {
+    let rest = std::mem::replace(op, Op::new(BlockingOp::Rows(Vec::new().into_iter())));
+    *op = set_operation(SetKind::Union, true, Op::new(BlockingOp::Rows(rows.into_iter())), rest);
+}
+
 /// Returns the distinct values of the join keys with these indexes.
 fn key_set<'k>(rows: impl IntoIterator<Item = &'k Row>, keys: &[usize]) -> SlotRows {
     let mut set = SlotRows::default();
@@ -481,7 +509,7 @@ fn as_full_scan<'p>(op: &Op<'p>) -> Option<&'p Scan> {
 }
 
 /// Evaluates the join keys of a row. Returns `None` if any is NULL.
-fn keys<'e>(
+pub(super) fn keys<'e>(
     eval: &EvalCtx<'_>,
     exprs: impl Iterator<Item = &'e Expr>,
     row: &[Datum],

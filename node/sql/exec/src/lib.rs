@@ -17,6 +17,7 @@ mod coroutine;
 mod count;
 mod cursor;
 mod expand;
+mod first_matches;
 mod group;
 mod hash_aggregate;
 mod hash_filter;

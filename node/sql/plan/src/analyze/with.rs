@@ -177,7 +177,7 @@ impl Analyzer<'_> {
         let mut scoped = None;
         let node = &relation.plan.node;
         // A shared query runs to its end, which a recursion under a LIMIT need not have.
-        let may_be_endless = node.any(&mut |it| matches!(it, Node::Recursive(_)));
+        let may_be_endless = node.may_be_endless();
         // Copies of queries that each read the previous one twice would grow exponentially.
         const COPIED_OPERATORS: usize = 64;
         let mut operators = 0;

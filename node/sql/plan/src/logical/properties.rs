@@ -53,6 +53,11 @@ impl Node {
         })
     }
 
+    /// Whether the tree has a recursion, which may end only because its reader does.
+    pub(crate) fn may_be_endless(&self) -> bool {
+        self.any(&mut |node| matches!(node, Self::Recursive(_)))
+    }
+
     pub(crate) fn has_locks(&self) -> bool {
         self.any(&mut |node| matches!(node, Self::Scan(scan) if scan.source.lock.is_some()))
     }

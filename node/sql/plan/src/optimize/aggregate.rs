@@ -231,6 +231,7 @@ fn side_by_side(left: Planned, right: Planned) -> Planned {
         strategy: JoinStrategy::Hash,
         fallback: None,
         lookups: Vec::new(),
+        stops_at_matches: false,
         output: (0..left_width + right_width).collect(),
     };
     Planned::new(

@@ -43,6 +43,12 @@ impl Input<'_> {
     pub(super) fn kind(&self) -> JoinKind {
         self.join.map_or(JoinKind::Inner, |it| it.kind)
     }
+
+    /// Whether it has to drive the joins if it is written first: for its order, or because a hash
+    /// table of it might never be complete.
+    pub(super) fn must_come_first(&self) -> bool {
+        self.node.is_sorted() || self.node.may_be_endless()
+    }
 }
 
 /// One side of an equality.
@@ -213,6 +219,12 @@ impl<'n> Graph<'n> {
             }
             _ => self.add_input(node, None),
         }
+    }
+
+    /// Whether a join may change, while it runs, how much of its sides it reads and in which order.
+    pub(super) fn may_switch(&self) -> bool {
+        let is_fixed = |it: &Node| it.has_locks() || it.is_volatile() || it.has_virtual_table();
+        !self.inputs.iter().any(|it| is_fixed(it.node))
     }
 
     pub(super) fn input_of(&self, id: ColumnId) -> Option<usize> {

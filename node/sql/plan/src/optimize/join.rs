@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use crdb_sql_expr::Expr;
 use crdb_value::{Result, SqlError};
 
-use super::cost::{BUFFER, count};
+use super::cost::{BUFFER, count, float};
 use super::graph::{Inputs, Step};
 use super::optimizer::Optimizer;
 use super::order::RowOrder;
@@ -33,6 +33,7 @@ struct Parts<'g> {
     strategy: JoinStrategy,
     fallback: Option<HashFallback>,
     lookups: Vec<LookupFallback>,
+    stops_at_matches: bool,
 }
 
 impl Parts<'_> {
@@ -143,6 +144,7 @@ impl Search<'_, '_, '_> {
             strategy: JoinStrategy::Hash,
             fallback: None,
             lookups: Vec::new(),
+            stops_at_matches: false,
         };
         let (pushed, source) =
             variant.map_or((&[][..], None), |it| (it.conditions.as_slice(), Some(&it.source)));
@@ -166,6 +168,7 @@ impl Search<'_, '_, '_> {
                 None => parts.rest.push(&condition.expr),
             }
         }
+        let is_endless = input.node.may_be_endless();
         parts.strategy = match source {
             Some(MatchSource::Batch(slot)) => {
                 let fan_out = NonZeroUsize::new(count(rows / parts.left.rows.max(1.0)));
@@ -173,6 +176,13 @@ impl Search<'_, '_, '_> {
                 JoinStrategy::Lookup { slot: *slot, keys: looked_up, fan_out }
             }
             Some(MatchSource::Row(row)) => JoinStrategy::Apply(positions(&parts.left.layout, row)?),
+            // A merge can neither stop at the match of its one key, nor look up its left side.
+            None if parts.kind.tests_existence() && (parts.left.rows <= 1.0 || is_endless) => {
+                JoinStrategy::Hash
+            }
+            None if lookup.as_ref().is_some_and(|it| parts.right.rows <= float(it.keys_max)) => {
+                JoinStrategy::Hash
+            }
             None => parts.merge_keys().map_or(JoinStrategy::Hash, JoinStrategy::Merge),
         };
         if parts.strategy == JoinStrategy::Hash {
@@ -190,6 +200,12 @@ impl Search<'_, '_, '_> {
                 parts.lookups.extend(self.lookup_fallback((next, &parts.right), (next, step), &[]));
             }
             parts.lookups.extend(lookup);
+            let few = float(self.optimizer.settings.limits.first_match_rows);
+            // A repeated join reads all rows once, for the scan cache.
+            let is_worthwhile = parts.left.rows <= few && !self.optimizer.is_repeated;
+            parts.stops_at_matches = parts.kind.tests_existence()
+                && (is_worthwhile || is_endless)
+                && self.graph.may_switch();
             if is_swapped {
                 parts.swap();
             }
@@ -223,7 +239,8 @@ impl Search<'_, '_, '_> {
         written: Option<&logical::Join>,
         live: &ColumnSet,
     ) -> Result<Planned> {
-        let Parts { kind, left, right, keys, rest, strategy, fallback, lookups } = parts;
+        let Parts { kind, left, right, keys, rest, strategy, fallback, lookups, stops_at_matches } =
+            parts;
         let (left_width, right_width) = (left.layout.len(), right.layout.len());
         let bind = |(l, r): (&Expr, &Expr)| {
             Ok((optimizer.bind(l, &left.layout)?, optimizer.bind(r, &right.layout)?))
@@ -261,6 +278,7 @@ impl Search<'_, '_, '_> {
             strategy,
             fallback,
             lookups,
+            stops_at_matches,
             output,
         };
         Ok(Planned { plan: Plan::Join(Box::new(join)), layout, order, rows, fraction, cost })

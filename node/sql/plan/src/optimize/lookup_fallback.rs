@@ -4,7 +4,7 @@ use crdb_sql_expr::SortKey;
 use crdb_value::Result;
 
 use super::cost::{BUFFER, count};
-use super::graph::{Input, Step};
+use super::graph::Step;
 use super::order::{OrderKey, RowOrder};
 use super::planned::{Goal, Planned};
 use super::search::{MatchSource, Search, Start};
@@ -24,11 +24,8 @@ impl Search<'_, '_, '_> {
         (next, step): (usize, &Step),
         order: &[SortKey],
     ) -> Option<LookupFallback> {
-        let must_run_as_planned = |it: &Input<'_>| {
-            it.node.has_locks() || it.node.is_volatile() || it.node.has_virtual_table()
-        };
         // A repeated join finds the rows of `whole` in the scan cache.
-        if self.optimizer.is_repeated || self.graph.inputs.iter().any(must_run_as_planned) {
+        if self.optimizer.is_repeated || !self.graph.may_switch() {
             return None;
         }
         let is_key = |at: &&usize| {
@@ -68,7 +65,7 @@ impl Search<'_, '_, '_> {
         };
         let keys = Vec::from_iter(step.on.iter().copied().filter(is_key));
         let is_wanted = self.graph.inputs.get(next).is_some_and(|it| it.kind() == JoinKind::Semi)
-            && self.graph.inputs.get(first).is_some_and(|it| !it.node.is_sorted())
+            && self.graph.inputs.get(first).is_some_and(|it| !it.must_come_first())
             && !keys.is_empty()
             && self.variants.iter().all(|it| it.input != first);
         if is_wanted && self.optimizer.may_explore() {

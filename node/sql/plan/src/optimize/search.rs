@@ -125,7 +125,7 @@ impl Optimizer<'_> {
 impl Search<'_, '_, '_> {
     fn best_path(&mut self) -> Result<Path> {
         let keeps_first =
-            self.graph.is_fixed || self.graph.inputs.first().is_some_and(|it| it.node.is_sorted());
+            self.graph.is_fixed || self.graph.inputs.first().is_some_and(Input::must_come_first);
         let firsts = 0..if keeps_first { 1 } else { self.graph.inputs.len() };
         for input in firsts.clone() {
             let planned = self.start(input, Goal::all(&self.needed.clone()))?;
@@ -187,6 +187,7 @@ impl Search<'_, '_, '_> {
         let keys: Option<Vec<Expr>> = own.map(|it| Some(it.key_for(at)?.right.0.clone())).collect();
         let is_semi = join.kind == JoinKind::Semi
             && !join.is_lateral
+            && !(join.is_decorrelated && input.node.may_be_endless())
             && is_whole
             && self.optimizer.may_explore();
         // A subquery that may fail must not run unless there is an outer row.

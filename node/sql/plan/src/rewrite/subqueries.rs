@@ -182,8 +182,8 @@ pub(super) fn join_laterals(query: &mut Query, ids: &mut ColumnIds) {
             return;
         }
         let mut decorrelator = Decorrelator::new(&join.left, ids);
-        if let Some(right) = decorrelator.separate(&join.right).filter(|_| cannot_fail(&join.right))
-        {
+        let may_run_whole = cannot_fail(&join.right) && !join.right.may_be_endless();
+        if let Some(right) = decorrelator.separate(&join.right).filter(|_| may_run_whole) {
             join.conditions.splice(0..0, right.conditions);
             (join.right, join.is_lateral, join.is_decorrelated) = (right.node, false, true);
             return;

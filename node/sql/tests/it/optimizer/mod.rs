@@ -1,5 +1,6 @@
 //! Tests of the optimizer: it changes no result, and its plans read few rows.
 
+mod early_end;
 mod equivalence;
 mod generator;
 mod guards;

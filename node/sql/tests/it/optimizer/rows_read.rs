@@ -193,6 +193,13 @@ const QUERIES: &[(u64, &str)] = &[
     (101, "SELECT * FROM orders WHERE id BETWEEN 100 AND 200 ORDER BY created DESC LIMIT 1"),
     (40, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1960 ORDER BY id LIMIT 1"),
     (2, "SELECT max(id), max(created) FROM orders"),
+    (7, "SELECT * FROM customers c WHERE id = 5 AND EXISTS (SELECT FROM orders WHERE total = c.id)"),
+    (
+        12,
+        "SELECT EXISTS (SELECT FROM orders WHERE total = c.id AND id > c.id - 1) FROM customers c
+          WHERE id IN (3, 7)",
+    ),
+    (3, "SELECT EXISTS (SELECT FROM orders WHERE status = o.status) FROM orders o WHERE id = 1"),
     (
         6,
         "SELECT * FROM orders o JOIN customers c ON random() < 2 AND c.id = o.customer

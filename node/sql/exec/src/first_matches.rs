@@ -1,0 +1,59 @@
+//! The early end of the right side of a semi, anti or mark join that has few left rows.
+
+use crdb_sql_expr::row_memory;
+use crdb_sql_plan::physical::Join;
+use crdb_value::{Result, Row, RowMap};
+
+use super::ExecCtx;
+use super::blocking::BlockingOp;
+use super::join::{keys, prepend};
+use super::op::{BuildFn, Op};
+use super::probe::join_rows;
+
+/// Reads `right` until each of the `left` rows has a match, and replaces it with those matches.
+pub(super) async fn keep_first_matches<'p>(
+    ctx: &mut ExecCtx<'_>,
+    (join, build): (&'p Join, BuildFn),
+    left: &[Row],
+    right: &mut Op<'p>,
+) -> Result<()> {
+    let mut unmatched = RowMap::<Vec<&Row>>::default();
+    for row in left {
+        if let Some(key) = keys(&ctx.eval(), join.keys.iter().map(|(it, _)| it), row)? {
+            unmatched.entry(key).or_default().push(row);
+        }
+    }
+    let (mut matches, mut bytes) = (Vec::new(), 0);
+    while !unmatched.is_empty()
+        && let Some(rows) = right.next_wanting(ctx, left.len()).await?
+    {
+        for row in rows {
+            ctx.yield_budget.spend().await?;
+            let key = keys(&ctx.eval(), join.keys.iter().map(|(_, it)| it), &row)?;
+            let Some((key, candidates)) = key.and_then(|it| unmatched.remove_entry(&it)) else {
+                continue;
+            };
+            let mut rest = Vec::new();
+            for candidate in &candidates {
+                let pair = join_rows(ctx, join, candidate, &row, build).await?;
+                rest.extend(pair.is_none().then_some(*candidate));
+            }
+            if rest.len() < candidates.len() {
+                bytes += row_memory(&row);
+                matches.push(row);
+            }
+            if !rest.is_empty() {
+                unmatched.insert(key, rest);
+            } else if unmatched.is_empty() {
+                break;
+            }
+        }
+        // The join itself accounts for so many bytes, and can spill them.
+        if bytes > ctx.limits.lookup_bytes && !unmatched.is_empty() {
+            prepend(matches, right);
+            return Ok(());
+        }
+    }
+    *right = Op::new(BlockingOp::Rows(matches.into_iter()));
+    Ok(())
+}
