@@ -3,6 +3,7 @@
 
 use crdb_sql_expr::func::agg::AggKind;
 use crdb_sql_expr::{AggCall, Expr, SortKey};
+use crdb_value::stack::maybe_grow;
 use crdb_value::{Datum, Result, SqlError, SqlType};
 
 use super::cost::{BUFFER, ROW};
@@ -12,7 +13,7 @@ use super::order::RowOrder;
 use super::planned::{Goal, Planned};
 use crate::logical::scalar::columns_of;
 use crate::logical::{Aggregate, ColumnId, ColumnSet, Expand, Node, Op};
-use crate::physical::{Grouping, Join, JoinKind, JoinStrategy, Plan};
+use crate::physical::{Access, Grouping, Join, JoinKind, JoinStrategy, Plan, Scan};
 use crate::rewrite::Pushdown;
 
 /// Returns an order that makes groups adjacent, and starts with as much of `wanted` as it can.
@@ -49,6 +50,27 @@ fn counts_keys(input: &Plan, aggs: &[AggCall]) -> bool {
         && aggs.iter().all(counts_rows)
 }
 
+/// Whether the plan for `min` and `max` reads only the index that the `whole` aggregation reads.
+fn reads_ends_of(ends: &Plan, whole: &Plan) -> bool {
+    fn only_scan(plan: &Plan) -> Option<&Scan> {
+        match plan {
+            Plan::Scan(scan) => Some(&**scan).filter(|it| !matches!(it.access, Access::Union(_))),
+            Plan::Aggregate { input, .. }
+            | Plan::Limit { input, .. }
+            | Plan::Project { input, .. } => only_scan(input),
+            _ => None,
+        }
+    }
+    if let Plan::Join(join) = ends {
+        return maybe_grow(|| reads_ends_of(&join.left, whole))
+            && reads_ends_of(&join.right, whole);
+    }
+    let index = |scan: &Scan| scan.index().map(|it| it.layout.desc.id);
+    only_scan(ends).zip(only_scan(whole)).is_some_and(|(ends, whole)| {
+        index(ends) == index(whole) && !whole.constraint.is_point_lookup(whole.key_space())
+    })
+}
+
 /// Returns the cheaper of a plan and its alternative.
 fn cheaper(planned: Planned, alternative: Option<Planned>, goal: Goal<'_>) -> Planned {
     alternative.filter(|it| it.cost_for(goal) < planned.cost_for(goal)).unwrap_or(planned)
@@ -69,7 +91,11 @@ impl Optimizer<'_> {
         let alternative = if !self.may_explore() {
             None
         } else if aggregate.groups.is_empty() {
-            self.extremes(aggregate, input)?
+            match self.extremes(aggregate, input)? {
+                // The estimate of a few rows may be far too low, and reading the ends is never worse.
+                Some(ends) if reads_ends_of(&ends.plan, &planned.plan) => return Ok(ends),
+                other => other,
+            }
         } else if is_wanted {
             let wanted = keys_below(goal.order, &aggregate.groups);
             let order = grouping_order(&wanted, aggregate.groups.iter().map(|(_, e)| e));

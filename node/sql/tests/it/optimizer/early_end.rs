@@ -2,6 +2,7 @@
 
 use crdb_sql::Limits;
 
+use super::rows_read::total;
 use crate::harness::{Cluster, block_on, rows};
 
 #[test]
@@ -29,5 +30,22 @@ fn a_join_reads_an_endless_recursion_only_as_far_as_it_needs_to() {
             assert_eq!(found.join(", "), expected, "{query}");
         }
         block_on(rows(&mut session, "ANALYZE ring"));
+    }
+}
+
+#[test]
+fn min_and_max_read_the_ends_of_a_range_without_statistics() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE t (a int, b int, PRIMARY KEY (a, b));
+         INSERT INTO t SELECT n % 2, n FROM generate_series(1, 1000) n",
+    ));
+    for (list, expected, read) in [("max(b)", "899", 1), ("min(b), max(b)", "1 899", 2)] {
+        let query = format!("SELECT {list} FROM t WHERE a = 1 AND b < 900");
+        assert_eq!(block_on(rows(&mut session, &query)), [expected]);
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        assert_eq!(total(&plan, "rows read"), read, "{plan:#?}");
     }
 }
