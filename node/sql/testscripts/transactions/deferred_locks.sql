@@ -51,3 +51,11 @@ b& SELECT id FROM jobs WHERE state = 'new' ORDER BY priority LIMIT 1 FOR UPDATE
 a> COMMIT
 b.
 b> COMMIT
+-- With an OFFSET, the rows after the page stay unlocked.
+a> CREATE TABLE pages (id INT PRIMARY KEY, kind INT, rank INT, INDEX (rank))
+a> INSERT INTO pages SELECT n, n % 3, -n FROM generate_series(1, 12) n
+a> BEGIN
+a> SELECT id FROM pages WHERE kind > 0 ORDER BY id LIMIT 3 OFFSET 0 FOR UPDATE SKIP LOCKED
+a> SELECT id FROM pages@pages_rank_idx WHERE kind > 0 ORDER BY rank LIMIT 1 OFFSET 1 FOR UPDATE
+b> SELECT array_agg(id) FROM (SELECT id FROM pages ORDER BY id FOR UPDATE SKIP LOCKED) free
+a> COMMIT

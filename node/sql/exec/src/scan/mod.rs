@@ -295,6 +295,11 @@ impl<'p> ScanOp<'p> {
             ctx.reserve_memory(bytes)?;
         }
         let limit = row_count(ctx, self.scan.limit.as_ref(), SqlState::INVALID_LIMIT, "LIMIT")?;
+        // With an OFFSET the plan has no limit, but no row beyond the sum of both may be locked.
+        let limit = match self.consumer {
+            Consumer::Rows(hint) if self.scan.lock.is_some() => limit.or(hint),
+            _ => limit,
+        };
         spans.reverse();
         // A scan that counts its rows or has a wait policy, also that of a later lock, applies the
         // filter, which may read the outer row.
