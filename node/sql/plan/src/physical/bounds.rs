@@ -71,7 +71,29 @@ impl Bound {
         let is_new = |bound: &Self| {
             bound.values.len() > 1 || Self::of_row(condition, &[], key, bound.is_start).is_some()
         };
-        found.into_iter().flatten().filter(is_new).collect()
+        let widened = key.first().map(|first| Self::of_widened_row(condition, first));
+        found.into_iter().flatten().filter(is_new).chain(widened.into_iter().flatten()).collect()
+    }
+
+    /// Returns the bounds that follow from an OR whose branches compare a date or a timestamp as a
+    /// wider type. The conversion is not exact, so they have no further columns.
+    fn of_widened_row(condition: &Expr, first: &KeyExpr) -> Vec<Self> {
+        let mut wide = None;
+        condition.any(&mut |e| {
+            wide = widened(e, &first.0).map(|_| e.clone());
+            wide.is_some()
+        });
+        let Some(wide) = wide else { return Vec::new() };
+        let implied = |(is_low, op)| {
+            let value =
+                Self::of_row(condition, &[], &[(wide.clone(), false)], is_low)?.values.pop()?;
+            Some(Self::implied(&Expr::compare(op, wide.clone(), value), first))
+        };
+        [(true, CmpOp::GtEq), (false, CmpOp::LtEq)]
+            .into_iter()
+            .filter_map(implied)
+            .flatten()
+            .collect()
     }
 
     /// Returns the bound that follows from an OR which compares several columns in their order, as
@@ -171,9 +193,9 @@ static TIME_BOUND: Builtin = Builtin::new("time_bound", &[], SqlType::Unknown, |
     }
 });
 
-/// Returns the bounds that follow from the comparison of a date or a timestamp with a wider type.
-fn time_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
-    let widened = |e: &Expr| match e {
+/// If `e` casts a date or timestamp `column` to a wider type, returns whether it is a date.
+fn widened(e: &Expr, column: &Expr) -> Option<bool> {
+    match e {
         Expr::Cast { expr, from: from @ (SqlType::Date | SqlType::Timestamp), to, .. }
             if **expr == *column
                 && to.typmod < 0
@@ -182,7 +204,12 @@ fn time_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
             Some(*from == SqlType::Date)
         }
         _ => None,
-    };
+    }
+}
+
+/// Returns the bounds that follow from the comparison of a date or a timestamp with a wider type.
+fn time_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
+    let widened = |e: &Expr| widened(e, column);
     let Expr::Compare(_, left, right) = condition else { return Vec::new() };
     let Some(((op, value), is_date)) =
         comparison(condition, &|e| widened(e).is_some()).zip(widened(left).or(widened(right)))

@@ -236,6 +236,12 @@ const QUERIES: &[(u64, &str)] = &[
         "SELECT * FROM orders o WHERE EXISTS (SELECT FROM customers c WHERE c.id = o.customer
           AND c.id + 1 > 0 AND c.email = 'c77') ORDER BY id LIMIT 10",
     ),
+    (
+        6,
+        "SELECT id FROM orders WHERE (created, id) < (timestamptz '2020-01-05 00:00+00', 96)
+          ORDER BY created DESC, id DESC LIMIT 5",
+    ),
+    (10, "SELECT * FROM orders WHERE (day, id) > (timestamp '2025-06-18 12:00', 5)"),
     (0, "SELECT min(id), max(id) FROM orders WHERE total = 1 AND 2 = total"),
     (0, "SELECT EXISTS (SELECT FROM orders WHERE status = 'done' AND status = 'open')"),
     (11, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1991 - interval '3 days'"),
