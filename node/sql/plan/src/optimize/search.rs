@@ -151,6 +151,7 @@ impl Search<'_, '_, '_> {
             let sorted = self.starts.get(path.start).map_or(0, |it| it.sorted);
             (path.cost + self.goal.sort_cost(path.rows, sorted)).total()
                 + self.clustering_cost(path)
+                + self.unmatched_cost(path)
         };
         let best = paths.into_iter().flatten().min_by(|a, b| total(a).total_cmp(&total(b)));
         best.ok_or_else(|| SqlError::internal("the inputs of a join have no valid order"))
@@ -171,6 +172,29 @@ impl Search<'_, '_, '_> {
         let clusters = parents.map(|(_, it)| it.rows).fold(f64::INFINITY, f64::min);
         let dropped = (1.0 - path.rows / start.planned.rows.max(1.0)).max(0.0);
         CLUSTERED_SHARE * whole.cost.work * dropped / (clusters + 1.0)
+    }
+
+    /// Returns the expected cost of the keys without a match, for a pipeline in the order of a join
+    /// key that the other side could drive too. They often lie at one end, as new parents do.
+    fn unmatched_cost(&self, path: &Path) -> f64 {
+        let is_pipeline = |it: &&Start| it.planned.fraction < 1.0;
+        let Some(start) = self.starts.get(path.start).filter(is_pipeline) else { return 0.0 };
+        let (Some(Some(whole)), Some(first)) =
+            (self.whole.get(start.input), self.goal.order.first())
+        else {
+            return 0.0;
+        };
+        let may_drive = |inputs: Inputs| {
+            let mut others = self.starts.iter().filter(is_pipeline);
+            others.any(|it| 1 << it.input == inputs && it.sorted >= start.sorted)
+        };
+        let keys = self.graph.conditions.iter().filter(|it| it.owner.is_none());
+        let unmatched = keys
+            .filter_map(|it| it.key_for(start.input))
+            .filter(|key| [key.left.0, key.right.0].contains(&&first.expr))
+            .filter(|key| may_drive(key.left.1.inputs))
+            .map(|key| 1.0 - key.left.1.distinct / key.right.1.distinct.max(1.0));
+        CLUSTERED_SHARE * whole.cost.work * unmatched.fold(0.0, f64::max)
     }
 
     /// Plans an input as the first, if it can be. That of a semi join first loses its duplicates.

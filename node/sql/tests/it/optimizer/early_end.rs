@@ -49,3 +49,21 @@ fn min_and_max_read_the_ends_of_a_range_without_statistics() {
         assert_eq!(total(&plan, "rows read"), read, "{plan:#?}");
     }
 }
+
+#[test]
+fn a_join_in_the_order_of_its_key_starts_from_the_side_whose_rows_all_match() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (p int, n int, PRIMARY KEY (p, n));
+         INSERT INTO p SELECT generate_series(1, 1000);
+         INSERT INTO c SELECT 1 + n / 2, n FROM generate_series(0, 1499) n; ANALYZE",
+    ));
+    for (from, key) in [("p JOIN c", "id"), ("p JOIN c", "c.p"), ("c JOIN p", "c.p")] {
+        let query = format!("SELECT id FROM {from} ON id = c.p ORDER BY {key} DESC LIMIT 3");
+        assert_eq!(block_on(rows(&mut session, &query)), ["750", "750", "749"]);
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        assert!(total(&plan, "rows read") <= 15, "{plan:#?}");
+    }
+}
