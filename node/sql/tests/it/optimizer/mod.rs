@@ -2,6 +2,7 @@
 
 mod early_end;
 mod equivalence;
+mod explain;
 mod generator;
 mod guards;
 mod index_expressions;

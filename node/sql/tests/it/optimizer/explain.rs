@@ -1,0 +1,16 @@
+//! The figures of EXPLAIN ANALYZE.
+
+use crate::harness::{Cluster, block_on, rows};
+
+#[test]
+fn the_top_node_in_json_has_the_actual_rows_also_with_a_subquery() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, "CREATE TABLE t AS SELECT generate_series(1, 10) k"));
+    for condition in ["k > 7", "k > (SELECT max(k) - 3 FROM t)"] {
+        let explain = format!("EXPLAIN (ANALYZE, FORMAT JSON) SELECT k FROM t WHERE {condition}");
+        let plan = block_on(rows(&mut session, &explain)).concat();
+        let member = format!("SELECT '{plan}'::jsonb->0->'Plan'->>'Actual Rows'");
+        assert_eq!(block_on(rows(&mut session, &member)), ["3"], "{plan}");
+    }
+}
