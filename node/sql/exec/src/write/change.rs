@@ -2,10 +2,10 @@
 
 use std::collections::HashSet;
 
-use crdb_keys::Key;
+use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::encoding::encode_row_key;
 use crdb_sql_plan::physical::{DeletePlan, Plan, QueryPlan, Scan, UpdatePlan};
-use crdb_value::Result;
+use crdb_value::{Result, Row};
 
 use super::cascade::relieve_queue;
 use super::policy::{CheckedRow, check_policies};
@@ -62,25 +62,43 @@ async fn update_streaming(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<Wr
     Ok(outcome)
 }
 
+/// Reads the rows to change, and reserves memory for them. A row that a join or several parts of
+/// the statement yield is changed once, so only its first copy is kept.
+async fn read_targets(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    query: &QueryPlan,
+) -> Result<Vec<Row>> {
+    if ctx.staged.is_none()
+        && let Some(point) = ctx.run_fast_path(query).await?
+    {
+        return Ok(point);
+    }
+    ctx.run_slots(query).await?;
+    let (mut root, mut seen, mut targets) = (build(&query.root), HashSet::new(), Vec::new());
+    while let Some(rows) = root.next_unlimited(ctx).await? {
+        for row in rows {
+            ctx.yield_budget.spend().await?;
+            let key = encode_row_key(table, &row);
+            if !ctx.has_staged_change(&key) && seen.insert(key) {
+                ctx.hold_row(&row)?;
+                targets.push(row);
+            }
+        }
+    }
+    Ok(targets)
+}
+
 /// Reads all matching rows first, then updates them.
 async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
     let (table, rules) = (&plan.table, &plan.rules.target);
     let width = table.columns.len();
-    let input = ctx.run_query(&plan.query).await?;
-    let may_repeat = input.len() > 1 || ctx.staged.is_some();
+    let input = read_targets(ctx, table, &plan.query).await?;
     let mut updates = Vec::with_capacity(input.len());
     let mut out = Vec::new();
-    let mut seen: HashSet<Key> = HashSet::new();
     for mut row in input {
         ctx.yield_budget.spend().await?;
         let old = row.get(..width).unwrap_or(&row);
-        // A row that a join or several parts of the statement yield is changed once.
-        if may_repeat {
-            let key = encode_row_key(table, old);
-            if ctx.has_staged_change(&key) || !seen.insert(key) {
-                continue;
-            }
-        }
         let new = apply_assignments(ctx, rules, &plan.sets, old, &row)?;
         if !plan.new_checks.is_empty() {
             Box::pin(check_policies(ctx, table, &plan.new_checks, (CheckedRow::New, &new))).await?;
@@ -93,7 +111,6 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
         row.truncate(width);
         updates.push((row, new));
     }
-    drop(seen);
     let count = updates.len();
     let checks_keys = !ctx.txn.autocommit || rules.has_dependents();
     let unchecked = write_rows(ctx, rules, Changes::Update { rows: updates, checks_keys }).await?;
@@ -106,15 +123,7 @@ pub(super) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Resu
     if is_single_pass(ctx, &plan.query)? {
         return delete_streaming(ctx, plan).await;
     }
-    let mut keys: HashSet<Key> = HashSet::new();
-    let mut deleted = Vec::new();
-    for row in ctx.run_query(&plan.query).await? {
-        ctx.yield_budget.spend().await?;
-        let key = encode_row_key(&plan.table, &row);
-        if !ctx.has_staged_change(&key) && keys.insert(key) {
-            deleted.push(row);
-        }
-    }
+    let deleted = read_targets(ctx, &plan.table, &plan.query).await?;
     write_rows(ctx, &plan.rules.target, Changes::Delete(&deleted)).await?;
     let rows = evaluate_returning(ctx, &deleted, plan.returning.as_deref()).await?;
     Ok(WriteOutcome { count: deleted.len(), rows, ..WriteOutcome::default() })

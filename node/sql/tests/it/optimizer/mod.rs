@@ -8,4 +8,6 @@ mod guards;
 mod index_expressions;
 mod limit_fallback;
 mod lookup_fallback;
+mod memory;
 mod rows_read;
+mod time_zones;

@@ -319,34 +319,6 @@ fn the_values_of_a_table_that_is_bound_to_a_region_stay_out_of_its_statistics() 
 }
 
 #[test]
-fn subqueries_larger_than_the_memory_limit_are_answered() {
-    let small = Limits {
-        memory_bytes: 1 << 20,
-        spill_bytes: 128 << 10,
-        batch_rows: 100,
-        scan_rows: 100,
-        ..Limits::default()
-    };
-    let cluster = Cluster::with(1, (small, crdb_kv::Limits::default()), |local| local);
-    let mut session = cluster.session(0);
-    block_on(rows(&mut session, "CREATE TABLE big (k int PRIMARY KEY, s text)"));
-    for from in (0..2000).step_by(100) {
-        let values = format!(
-            "SELECT n, lpad(n::text, 1000, 'x') FROM generate_series({from}, {from} + 99) n"
-        );
-        block_on(rows(&mut session, &format!("INSERT INTO big {values}")));
-    }
-    let is_listed = "lpad(n::text, 1000, 'x') IN (SELECT s FROM big)";
-    let exists = "EXISTS (SELECT 1 FROM big WHERE s = lpad(n::text, 1000, 'x') OR k = -n)";
-    for (condition, count) in
-        [(is_listed.to_owned(), "10"), (format!("NOT {is_listed}"), "5"), (exists.to_owned(), "10")]
-    {
-        let query = format!("SELECT count(*) FROM generate_series(1990, 2004) n WHERE {condition}");
-        assert_eq!(block_on(rows(&mut session, &query)), [count], "{query}");
-    }
-}
-
-#[test]
 fn a_lookup_join_with_far_more_keys_than_estimated_becomes_a_hash_join() {
     let small = |_| Limits { lookup_join_keys_min: 1, lookup_join_rows: 50, ..Limits::default() };
     let cluster = Cluster::with_changed_limits(1, 0, small).upgraded();
@@ -413,19 +385,6 @@ fn skip_locked_finds_the_rows_of_each_outer_row() {
         let found = block_on(rows(&mut session, &format!("{query} {lock}")));
         assert_eq!(found, ["1", "2", "3"], "{lock}");
     }
-}
-
-#[test]
-fn many_windows_do_not_hold_their_arguments_together() {
-    let small = Limits { memory_bytes: 2 << 20, batch_rows: 50, ..Limits::default() };
-    let cluster = Cluster::with(1, (small, crdb_kv::Limits::default()), |local| local);
-    let mut session = cluster.session(0);
-    let lags = Vec::from_iter((1..=30).map(|by| format!("lag(n, {by}) OVER (ORDER BY n)")));
-    let query = format!(
-        "SELECT max(total) FROM (SELECT {} AS total FROM generate_series(1, 1000) n) x",
-        lags.join(" + ")
-    );
-    assert_eq!(block_on(rows(&mut session, &query)), ["29535"]);
 }
 
 #[test]
