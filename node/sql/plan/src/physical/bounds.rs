@@ -1,10 +1,12 @@
 //! The bounds on an index key that follow from conditions: from comparisons, row comparisons,
 //! patterns, and comparisons of a date or a timestamp with another type.
 
+use std::collections::BTreeSet;
+
 use crdb_sql_expr::func::Builtin;
 use crdb_sql_expr::{CmpOp, EvalCtx, Expr, FuncRef};
-use crdb_value::cast::to_local;
-use crdb_value::{Datum, SqlType};
+use crdb_value::cast::{cast, to_local};
+use crdb_value::{Datum, Result, SqlType};
 
 use super::prefix::required_prefix;
 
@@ -165,33 +167,64 @@ fn pattern_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
     bounds
 }
 
-/// Returns the earliest and the latest local time that can compare as equal to a timestamp. They
+/// Returns the local times that can compare as equal to a timestamp, in ascending order. They
 /// differ only near a change of the zone's offset.
-fn local_times(ctx: &EvalCtx<'_>, value: &Datum) -> Option<[i64; 2]> {
+fn local_times(ctx: &EvalCtx<'_>, value: &Datum) -> Option<[i64; 3]> {
     let micros = match value {
-        Datum::Timestamp(micros) => return Some([*micros; 2]),
-        Datum::TimestampTz(micros @ (i64::MIN | i64::MAX)) => return Some([*micros; 2]),
+        Datum::Timestamp(micros) => return Some([*micros; 3]),
+        Datum::TimestampTz(micros @ (i64::MIN | i64::MAX)) => return Some([*micros; 3]),
         Datum::TimestampTz(micros) => *micros,
         _ => return None,
     };
     let mut times = [-DAY_MICROS, 0, DAY_MICROS]
         .map(|by| to_local(micros.saturating_add(by), &ctx.env.format).saturating_sub(by));
     times.sort_unstable();
-    let [earliest, _, latest] = times;
-    Some([earliest, latest])
+    Some(times)
+}
+
+/// Converts a local time to the value of a date or timestamp column.
+fn column_value(ctx: &EvalCtx<'_>, micros: i64, is_date: bool) -> Result<Datum> {
+    let time = Datum::Timestamp(micros);
+    match is_date {
+        true => cast(&time, SqlType::Timestamp, SqlType::Date, &ctx.env.format),
+        false => Ok(time),
+    }
 }
 
 /// Converts its first argument to a bound on a column: a date if the second is true, and the upper
 /// bound if the third is.
 static TIME_BOUND: Builtin = Builtin::new("time_bound", &[], SqlType::Unknown, |ctx, args| {
     let [value, Datum::Bool(is_date), Datum::Bool(is_high)] = args else { return Ok(Datum::Null) };
-    let Some([earliest, latest]) = local_times(ctx, value) else { return Ok(Datum::Null) };
-    let time = Datum::Timestamp(if *is_high { latest } else { earliest });
-    match is_date {
-        true => crdb_value::cast::cast(&time, SqlType::Timestamp, SqlType::Date, &ctx.env.format),
-        false => Ok(time),
-    }
+    let Some([earliest, _, latest]) = local_times(ctx, value) else { return Ok(Datum::Null) };
+    column_value(ctx, if *is_high { latest } else { earliest }, *is_date)
 });
+
+/// Converts an array of timestamps to the values of a column that can equal one of them: dates if
+/// the second argument is true.
+static TIME_KEYS: Builtin = Builtin::new("time_keys", &[], SqlType::Unknown, |ctx, args| {
+    let [Datum::Array(values), Datum::Bool(is_date)] = args else { return Ok(Datum::Null) };
+    let times = values.items.iter().filter_map(|it| local_times(ctx, it)).flatten();
+    let keys = BTreeSet::from_iter(times).into_iter().map(|it| column_value(ctx, it, *is_date));
+    let elem = if *is_date { SqlType::Date } else { SqlType::Timestamp };
+    Ok(Datum::array(elem, keys.collect::<Result<_>>()?))
+});
+
+/// Returns an array with the values of a date or timestamp `column` that may satisfy its comparison
+/// with a list of a wider type, which still has to be tested.
+pub(super) fn time_keys(condition: &Expr, column: &Expr) -> Option<Expr> {
+    let (is_date, array) = match condition {
+        Expr::InList { expr, list, negated: false } => {
+            let Expr::Cast { to, .. } = &**expr else { return None };
+            (widened(expr, column)?, Expr::Array { elem: to.ty, items: list.clone() })
+        }
+        Expr::Quantified { left, op: CmpOp::Eq, array, all: false } => {
+            (widened(left, column)?, (**array).clone())
+        }
+        _ => return None,
+    };
+    let is_date = Expr::Const(Datum::Bool(is_date));
+    array.is_row_independent().then(|| Expr::Call(FuncRef(&TIME_KEYS), vec![array, is_date]))
+}
 
 /// If `e` casts a date or timestamp `column` to a wider type, returns whether it is a date.
 fn widened(e: &Expr, column: &Expr) -> Option<bool> {

@@ -9,7 +9,7 @@ use crdb_sql_catalog::{KeyColumn, TableDesc};
 use crdb_sql_expr::{CmpOp, EvalCtx, Expr};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType};
 
-use super::bounds::{Bound, KeyExpr, comparison};
+use super::bounds::{Bound, KeyExpr, comparison, time_keys};
 use super::key_space::KeySpace;
 use super::padding::Padding;
 
@@ -32,6 +32,8 @@ struct KeyPart {
     values: Values,
     /// The padding that the stored values have beyond those that are compared.
     padding: Padding,
+    /// Whether every row with one of the values satisfies the condition.
+    is_exact: bool,
 }
 
 /// A constraint on a prefix of an index's key. Its expressions read no table row.
@@ -162,7 +164,7 @@ impl Constraint {
                     break;
                 }
             }
-            let is_exact = part.padding == Padding::Exact;
+            let is_exact = part.is_exact;
             constraint.parts.push(part);
             *used = constraint.condition_use(is_exact);
         }
@@ -185,9 +187,13 @@ impl Constraint {
             matches!(e, Expr::Cast { expr, from: SqlType::Bpchar, to, .. }
                 if **expr == *column && to.ty == SqlType::Text && to.typmod < 0)
         };
-        let part = match listed_values(condition, &|e| e == column) {
-            Some(values) => KeyPart { values, padding: Padding::Exact },
-            None => KeyPart { padding: padding?, values: listed_values(condition, &is_stripped)? },
+        let part = if let Some(values) = listed_values(condition, &|e| e == column) {
+            KeyPart { values, padding: Padding::Exact, is_exact: true }
+        } else if let Some(keys) = time_keys(condition, column) {
+            KeyPart { values: Values::AnyOf(keys), padding: Padding::Exact, is_exact: false }
+        } else {
+            let (padding, values) = (padding?, listed_values(condition, &is_stripped)?);
+            KeyPart { values, padding, is_exact: padding == Padding::Exact }
         };
         let is_other_slot = matches!(part.values, Values::Slot { slot, .. } if self.slot().is_some_and(|it| it != slot));
         (!is_other_slot).then_some(part)

@@ -241,6 +241,8 @@ const QUERIES: &[(u64, &str)] = &[
         "SELECT id FROM orders WHERE (created, id) < (timestamptz '2020-01-05 00:00+00', 96)
           ORDER BY created DESC, id DESC LIMIT 5",
     ),
+    (2, "SELECT * FROM orders WHERE created = ANY (ARRAY[timestamptz '2020-01-05 00:00+00'])"),
+    (4, "SELECT * FROM orders WHERE day IN (timestamp '2020-01-05', timestamp '2024-01-05')"),
     (10, "SELECT * FROM orders WHERE (day, id) > (timestamp '2025-06-18 12:00', 5)"),
     (0, "SELECT min(id), max(id) FROM orders WHERE total = 1 AND 2 = total"),
     (0, "SELECT EXISTS (SELECT FROM orders WHERE status = 'done' AND status = 'open')"),
