@@ -169,6 +169,9 @@ impl Search<'_, '_, '_> {
             }
         }
         let is_endless = input.node.may_be_endless();
+        // A merge can neither stop at the match of its one key, nor look up its left side.
+        let needs_hash = parts.kind.tests_existence() && (parts.left.rows <= 1.0 || is_endless)
+            || lookup.as_ref().is_some_and(|it| parts.right.rows <= float(it.keys_max));
         parts.strategy = match source {
             Some(MatchSource::Batch(slot)) => {
                 let fan_out = NonZeroUsize::new(count(rows / parts.left.rows.max(1.0)));
@@ -176,13 +179,7 @@ impl Search<'_, '_, '_> {
                 JoinStrategy::Lookup { slot: *slot, keys: looked_up, fan_out }
             }
             Some(MatchSource::Row(row)) => JoinStrategy::Apply(positions(&parts.left.layout, row)?),
-            // A merge can neither stop at the match of its one key, nor look up its left side.
-            None if parts.kind.tests_existence() && (parts.left.rows <= 1.0 || is_endless) => {
-                JoinStrategy::Hash
-            }
-            None if lookup.as_ref().is_some_and(|it| parts.right.rows <= float(it.keys_max)) => {
-                JoinStrategy::Hash
-            }
+            None if needs_hash => JoinStrategy::Hash,
             None => parts.merge_keys().map_or(JoinStrategy::Hash, JoinStrategy::Merge),
         };
         if parts.strategy == JoinStrategy::Hash {
