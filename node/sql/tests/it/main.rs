@@ -61,6 +61,7 @@ mod statement_stats;
 mod stored_expressions;
 mod stored_literals;
 mod stored_names;
+mod stored_views;
 mod temporary_tables;
 mod transactions;
 mod variable_scope;

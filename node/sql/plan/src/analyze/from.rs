@@ -92,8 +92,13 @@ impl Analyzer<'_> {
         })
     }
 
-    /// Plans the rows of a table or view that the statement may see.
-    fn table_rows(&mut self, table: &Arc<TableDesc>, item: &ast::TableRef) -> Result<Subplan> {
+    /// Plans the rows of a table or view that the statement may see. See [`Self::view_plan`] for
+    /// the types.
+    fn table_rows(
+        &mut self,
+        table: &Arc<TableDesc>,
+        item: &ast::TableRef,
+    ) -> Result<(Subplan, Vec<SqlType>)> {
         let is_locked = self.locked.is_all();
         if is_locked {
             self.needs.add_relation((self.run_as, table.id, UPDATE), []);
@@ -105,7 +110,8 @@ impl Analyzer<'_> {
         let scan = self.scan_of(table, item)?;
         let uses =
             if is_locked { PolicyUse::UPDATE.with_reads(true) } else { vec![PolicyUse::SELECT] };
-        Ok(Subplan { columns: scan.columns().collect(), node: self.secure_scan(scan, &uses)? })
+        let columns = scan.columns().collect();
+        Ok((Subplan { columns, node: self.secure_scan(scan, &uses)? }, Vec::new()))
     }
 
     fn named_table(&mut self, item: &ast::TableRef) -> Result<(Node, Scope)> {
@@ -115,8 +121,13 @@ impl Analyzer<'_> {
         let (plan, mut scope) = match relation {
             NamedRelation::Table(table, database) => {
                 let table = table.require(&mut self.needs, self.run_as, SELECT);
-                let Subplan { node, columns } = self.table_rows(table, item)?;
-                (node, table_scope(table, &database, columns))
+                let (Subplan { node, columns }, types) = self.table_rows(table, item)?;
+                let mut scope = table_scope(table, &database, columns);
+                let typed = scope.columns.iter_mut().zip(types);
+                for (column, ty) in typed.filter(|(column, ty)| column.spec.ty != *ty) {
+                    column.spec = TypeSpec::plain(ty);
+                }
+                (node, scope)
             }
             NamedRelation::Sequence(sequence) => {
                 let sequence = sequence.require(&mut self.needs, self.run_as, SELECT);

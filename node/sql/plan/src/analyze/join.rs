@@ -226,6 +226,7 @@ impl Analyzer<'_> {
             true => left.spec,
             false => TypeSpec::plain(common_type("JOIN/USING", &[left.ty(), right.ty()])?),
         };
+        self.views.widened_columns += usize::from(spec.ty != left.ty());
         let right = self.coerce(right, spec, CastContext::Implicit)?;
         let left = self.coerce(left, spec, CastContext::Implicit)?;
         Ok(Typed {

@@ -20,11 +20,17 @@ pub(super) struct Expansion {
     pub(super) is_definition: bool,
     /// The size of the queries so far.
     bytes: usize,
+    /// The number of USING columns so far whose type is wider than that of their left side.
+    pub(super) widened_columns: usize,
 }
 
 impl Analyzer<'_> {
-    /// Plans the rows of a view.
-    pub(super) fn view_plan(&mut self, table: &TableDesc, view: &ViewDesc) -> Result<Subplan> {
+    /// Plans the rows of a view. Also returns their types, if these replace the declared ones.
+    pub(super) fn view_plan(
+        &mut self,
+        table: &TableDesc,
+        view: &ViewDesc,
+    ) -> Result<(Subplan, Vec<SqlType>)> {
         if self.views.open.contains(&table.id) {
             let message =
                 format!("infinite recursion detected in rules for relation \"{}\"", table.name);
@@ -34,6 +40,7 @@ impl Analyzer<'_> {
             true => RunAs::Invoker,
             false => RunAs::Owner { view: table.id, role: table.acl.owner() },
         };
+        let widened_columns = self.views.widened_columns;
         let Relation { mut plan, columns } =
             self.view_relation((table.id, table.database), view, run_as)?;
         if view.is_barrier {
@@ -44,7 +51,12 @@ impl Analyzer<'_> {
             return Err(SqlError::internal(format!("view \"{}\" has other columns", table.name)));
         }
         if pairs().all(|(found, declared)| found.ty == declared.spec.ty) {
-            return Ok(plan);
+            return Ok((plan, Vec::new()));
+        }
+        // 0.1 declared the left type for a USING column, but returned the right side's values as
+        // they were. A cast would round them.
+        if self.views.widened_columns > widened_columns {
+            return Ok((plan, columns.iter().map(|it| it.ty).collect()));
         }
         // A later release may give an expression another type.
         let cast = |(id, (found, declared)): (ColumnId, (&Column, SqlType))| {
@@ -53,7 +65,7 @@ impl Analyzer<'_> {
         };
         let pairs = pairs().map(|(found, declared)| (found, declared.spec.ty));
         let exprs = plan.columns.into_iter().zip(pairs).map(cast).collect::<Result<_>>()?;
-        self.computed(plan.node, exprs)
+        Ok((self.computed(plan.node, exprs)?, Vec::new()))
     }
 
     fn check_expansion(&mut self, text: &ViewDesc) -> Result<()> {
