@@ -275,7 +275,10 @@ impl<'p> ScanOp<'p> {
         let mut spans = match (self.narrowed.take(), &self.scan.access) {
             _ if self.scan.is_ruled_out(&ctx.eval()) => Vec::new(),
             (Some(spans), _) => spans,
-            (None, Access::Union(branches)) => {
+            // An earlier branch may guard a value that fails, so that is left to the filter.
+            (None, Access::Union(branches))
+                if branches.iter().all(|it| it.spans(&ctx.eval()).is_ok()) =>
+            {
                 Box::pin(union_keys(ctx, self.scan, branches)).await?
             }
             (None, _) => {

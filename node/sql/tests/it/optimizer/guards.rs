@@ -1,6 +1,8 @@
 //! Expressions that may fail stay behind the WHERE clause of the view or subquery that they read.
 
-use crate::harness::{Cluster, block_on, rows};
+use crdb_sql::SqlState;
+
+use crate::harness::{Cluster, block_on, rows, run};
 
 #[test]
 fn a_cast_sees_only_the_rows_of_its_view_or_subquery() {
@@ -41,4 +43,26 @@ fn a_cast_sees_only_the_rows_of_its_view_or_subquery() {
         }
         block_on(rows(&mut session, "ANALYZE"));
     }
+}
+
+#[test]
+fn a_branch_of_an_index_union_fails_only_for_a_row_that_reaches_it() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0), (2, 0)",
+    ));
+    let condition = "id > 0 OR id = (SELECT id FROM t)";
+    let plan = block_on(rows(&mut session, &format!("EXPLAIN SELECT * FROM t WHERE {condition}")));
+    assert!(plan.concat().contains("index union"), "{plan:#?}");
+    for (statement, expected) in [
+        (format!("SELECT id FROM t WHERE {condition} ORDER BY id DESC"), ["2", "1"]),
+        (format!("UPDATE t SET v = 1 WHERE {condition} RETURNING id"), ["1", "2"]),
+    ] {
+        assert_eq!(block_on(rows(&mut session, &statement)), expected, "{statement}");
+    }
+    let reached = "SELECT id FROM t WHERE id > 1 OR id = (SELECT id FROM t)";
+    let error = block_on(run(&mut session, reached)).expect_err("row 1 reaches the subquery");
+    assert_eq!(error.code, SqlState::CARDINALITY);
 }
