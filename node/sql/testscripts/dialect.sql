@@ -59,3 +59,13 @@ ALTER DATABASE other SET nothing = 1;
 ALTER DATABASE missing SET dialect = postgresql;
 
 ALTER DATABASE other RESET ALL;
+
+-- The name of a type follows the dialect at once, without a change of the catalog.
+
+SET dialect = cockroachdb;
+
+SELECT 'integer'::regtype::oid;
+
+SET dialect = postgresql;
+
+SELECT 'integer'::regtype::oid;

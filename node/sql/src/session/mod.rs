@@ -292,6 +292,9 @@ impl Session {
     fn apply_variables(&mut self) -> Result<()> {
         let vars = &self.info.env.vars;
         vars.get("database")?.clone_into(&mut self.info.env.database);
+        let is_postgres = vars.get("dialect")? == Dialect::PostgreSql.name();
+        self.info.env.dialect =
+            if is_postgres { Dialect::PostgreSql } else { Dialect::CockroachDb };
         self.resolve_path();
         let vars = &self.info.env.vars;
         let order = vars.get("datestyle")?.rsplit(", ").next().unwrap_or_default();
@@ -325,9 +328,6 @@ impl Session {
         }
         self.follower_reads = vars.get("default_transaction_use_follower_reads")? == "on";
         self.plan_cache_mode = PlanCacheMode::of(vars.get("plan_cache_mode")?);
-        let is_postgres = vars.get("dialect")? == Dialect::PostgreSql.name();
-        self.info.env.dialect =
-            if is_postgres { Dialect::PostgreSql } else { Dialect::CockroachDb };
         let settings = PlanSettings {
             dialect: self.info.env.dialect,
             database: self.info.env.database.clone(),
