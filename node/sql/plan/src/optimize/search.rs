@@ -209,7 +209,11 @@ impl Search<'_, '_, '_> {
         };
         let own = self.graph.conditions.iter().filter(|it| it.owner == Some(at));
         let keys: Option<Vec<Expr>> = own.map(|it| Some(it.key_for(at)?.right.0.clone())).collect();
+        // For a single outer row, the join ends at the first match, while this would read all.
+        let mut outer = self.graph.inputs.iter().enumerate();
+        let has_many = outer.any(|(other, it)| input.requires & 1 << other != 0 && it.rows > 1.0);
         let is_semi = join.kind == JoinKind::Semi
+            && has_many
             && !join.is_lateral
             && !(join.is_decorrelated && input.node.may_be_endless())
             && is_whole

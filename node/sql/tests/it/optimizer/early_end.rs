@@ -67,3 +67,21 @@ fn a_join_in_the_order_of_its_key_starts_from_the_side_whose_rows_all_match() {
         assert!(total(&plan, "rows read") <= 15, "{plan:#?}");
     }
 }
+
+#[test]
+fn a_subquery_for_one_parent_ends_at_its_first_child() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (p int, n int, PRIMARY KEY (p, n));
+         INSERT INTO p SELECT generate_series(0, 3);
+         INSERT INTO c SELECT n % 4, n FROM generate_series(1, 2000) n; ANALYZE",
+    ));
+    for test in ["EXISTS (SELECT FROM c WHERE c.p = id)", "id IN (SELECT c.p FROM c)"] {
+        let query = format!("SELECT id FROM p WHERE id = 1 AND {test}");
+        assert_eq!(block_on(rows(&mut session, &query)), ["1"]);
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        assert!(total(&plan, "rows read") <= 6, "{plan:#?}");
+    }
+}
