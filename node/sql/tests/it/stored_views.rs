@@ -8,11 +8,11 @@ use crate::harness::{Cluster, block_on, put, rows};
 
 /// Stores another type for the only column of each view.
 fn declare(cluster: &Cluster, views: &[(&str, SqlType)]) {
-    let catalog = cluster.nodes[0].runtime.catalog().latest().unwrap();
+    let catalog = cluster.nodes.first().unwrap().runtime.catalog().latest().unwrap();
     for (name, ty) in views {
         let id = catalog.relation_id(catalog.database("defaultdb").unwrap().id, name);
         let mut view = TableDesc::clone(catalog.table_by_id(id.unwrap()).unwrap());
-        view.columns[0].spec = TypeSpec::plain(*ty);
+        view.columns.first_mut().unwrap().spec = TypeSpec::plain(*ty);
         put(&cluster.local, layout::descriptor_key(view.id), view.encode());
     }
     // The log of changes does not reach back this far, so the node reads the whole catalog.
