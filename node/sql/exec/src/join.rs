@@ -236,7 +236,7 @@ impl<'p> JoinOp<'p> {
         Ok(None)
     }
 
-    /// Spares most of the right side of a hash join before it starts, if its left side has few rows.
+    /// Spares most of the right side of a hash join before it starts, if it has few left rows.
     async fn read_left_first(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         // Under a LIMIT, reading far ahead on the left could cost more than the right side.
         let lookup = self.alternatives.iter().find(|it| !it.is_left);

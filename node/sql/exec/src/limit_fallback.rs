@@ -46,7 +46,7 @@ impl<'p> FallbackOp<'p> {
         Ok(rows)
     }
 
-    /// Returns the first batch, or `None` if `scan` has ended early because `budget` rows were read.
+    /// Returns the first batch, or `None` if `scan` has ended early after `budget` rows.
     async fn first_batch_within(
         &mut self,
         ctx: &mut ExecCtx<'_>,

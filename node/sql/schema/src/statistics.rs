@@ -228,7 +228,7 @@ impl SchemaChanger {
         }))
     }
 
-    /// Lists the expressions in the keys of a table's indexes that get statistics, with their texts.
+    /// Lists the key expressions of a table's indexes that get statistics, with their texts.
     async fn indexed_expressions(&self, table: &TableDesc) -> Result<Vec<(String, Expr)>> {
         let mut parts = table.elements.indexes.iter().flat_map(|index| &index.key);
         if self.node.settings.get(CLUSTER_VERSION) < Version::V0_2

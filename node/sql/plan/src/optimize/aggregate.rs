@@ -92,7 +92,7 @@ impl Optimizer<'_> {
             None
         } else if aggregate.groups.is_empty() {
             match self.extremes(aggregate, input)? {
-                // The estimate of a few rows may be far too low, and reading the ends is never worse.
+                // An estimate of a few rows may be far too low, and the ends never cost more.
                 Some(ends) if reads_ends_of(&ends.plan, &planned.plan) => return Ok(ends),
                 other => other,
             }

@@ -1,4 +1,4 @@
-//! The lookups that replace one side of a hash join, if the other has far fewer rows than estimated.
+//! The lookups that replace one side of a hash join, if the other is far below its estimate.
 
 use crdb_sql_expr::SortKey;
 use crdb_value::Result;

@@ -94,8 +94,8 @@ pub struct Join {
     pub fallback: Option<HashFallback>,
     /// The alternatives to the sides of a hash join, at most one for each.
     pub lookups: Vec<LookupFallback>,
-    /// Whether a hash join that tests existence reads its left side first and, if that has few rows,
-    /// the right side only until each has a match.
+    /// Whether a hash join that tests existence reads its left side first and, if that has few
+    /// rows, the right side only until each has a match.
     pub stops_at_matches: bool,
     /// The columns of a pair that are returned. A mark join appends its own.
     pub output: Vec<usize>,

@@ -1,4 +1,4 @@
-//! The move of subqueries out of the ON condition of a left join, so that their results can be keys.
+//! The move of subqueries out of a left join's ON condition, so that their results can be keys.
 
 use crdb_sql_expr::Expr;
 
