@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crdb_keys::Span;
+use crdb_keys::{Span, layout};
 use crdb_proto::kv::KeyValue;
 use crdb_sql_catalog::encoding::{RowDecoder, encode_row_key};
 use crdb_sql_expr::row_memory;
@@ -275,11 +275,8 @@ impl<'p> ScanOp<'p> {
         let mut spans = match (self.narrowed.take(), &self.scan.access) {
             _ if self.scan.is_ruled_out(&ctx.eval()) => Vec::new(),
             (Some(spans), _) => spans,
-            // An earlier branch may guard a value that fails, so that is left to the filter.
-            (None, Access::Union(branches))
-                if branches.iter().all(|it| it.spans(&ctx.eval()).is_ok()) =>
-            {
-                Box::pin(union_keys(ctx, self.scan, branches)).await?
+            (None, Access::Union(branches)) => {
+                Box::pin(union_spans(ctx, self.scan, branches)).await?
             }
             (None, _) => {
                 let ScanSpans { groups, is_exact } = self.scan.spans(&ctx.eval())?;
@@ -522,10 +519,20 @@ fn build_gets(keys: &[Bytes], lock: Option<RowLock>) -> Batch {
 }
 
 /// Returns the primary keys that any of `branches` finds, in the direction of `scan`.
-async fn union_keys(ctx: &mut ExecCtx<'_>, scan: &Scan, branches: &[Scan]) -> Result<Vec<Span>> {
+///
+/// If the value of a branch fails, returns the whole table instead. An earlier branch may guard
+/// that value, so the filter raises the error only for a row that reaches it.
+async fn union_spans(ctx: &mut ExecCtx<'_>, scan: &Scan, branches: &[Scan]) -> Result<Vec<Span>> {
     let (mut keys, before) = (BTreeSet::new(), ctx.memory);
     for branch in branches {
         let mut op = ScanOp { wait_policy: scan.wait_policy(), ..ScanOp::new(branch) };
+        match Box::pin(op.start(ctx)).await {
+            Err(error) if ctx.may_defer(&error) => {
+                ctx.memory = before;
+                return Ok(vec![layout::index_span(scan.table.id, scan.table.primary.id)]);
+            }
+            started => started?,
+        }
         while let Some(rows) = Box::pin(op.next(ctx)).await? {
             for row in rows {
                 ctx.yield_budget.spend().await?;

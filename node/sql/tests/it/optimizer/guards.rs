@@ -1,6 +1,6 @@
 //! Expressions that may fail stay behind the WHERE clause of the view or subquery that they read.
 
-use crdb_sql::SqlState;
+use crdb_sql::{Limits, SqlState};
 
 use crate::harness::{Cluster, block_on, rows, run};
 
@@ -65,4 +65,18 @@ fn a_branch_of_an_index_union_fails_only_for_a_row_that_reaches_it() {
     let reached = "SELECT id FROM t WHERE id > 1 OR id = (SELECT id FROM t)";
     let error = block_on(run(&mut session, reached)).expect_err("row 1 reaches the subquery");
     assert_eq!(error.code, SqlState::CARDINALITY);
+}
+
+#[test]
+fn a_branch_of_an_index_union_obeys_the_limit_on_keys() {
+    let limits = Limits { points: 10, ..Limits::default() };
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| local);
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, "CREATE TABLE t (id int PRIMARY KEY)"));
+    let query = "SELECT * FROM t WHERE id = 0
+        OR id = ANY (ARRAY(SELECT generate_series(1, 11))::int[])";
+    let plan = block_on(rows(&mut session, &format!("EXPLAIN {query}")));
+    assert!(plan.concat().contains("index union"), "{plan:#?}");
+    let error = block_on(run(&mut session, query)).expect_err("the list has 11 keys");
+    assert_eq!(error.code, SqlState::PROGRAM_LIMIT);
 }
