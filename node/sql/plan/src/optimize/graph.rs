@@ -44,6 +44,10 @@ impl Input<'_> {
         self.join.map_or(JoinKind::Inner, |it| it.kind)
     }
 
+    fn may_switch(&self) -> bool {
+        !(self.node.has_locks() || self.node.is_volatile() || self.node.has_virtual_table())
+    }
+
     /// Whether it has to drive the joins if it is written first: for its order, or because a hash
     /// table of it might never be complete.
     pub(super) fn must_come_first(&self) -> bool {
@@ -223,8 +227,16 @@ impl<'n> Graph<'n> {
 
     /// Whether a join may change, while it runs, how much of its sides it reads and in which order.
     pub(super) fn may_switch(&self) -> bool {
-        let is_fixed = |it: &Node| it.has_locks() || it.is_volatile() || it.has_virtual_table();
-        !self.inputs.iter().any(|it| is_fixed(it.node))
+        self.inputs.iter().all(Input::may_switch)
+    }
+
+    /// Whether a join may read its left side first. A single row is read and locked in any case.
+    pub(super) fn may_read_ahead(&self) -> bool {
+        let is_one_row =
+            |it: &Input<'_>| it.join.is_none() && it.is_single && !it.node.is_volatile();
+        self.inputs
+            .iter()
+            .all(|it| it.may_switch() || is_one_row(it) && !it.node.has_virtual_table())
     }
 
     pub(super) fn input_of(&self, id: ColumnId) -> Option<usize> {

@@ -202,7 +202,7 @@ impl Search<'_, '_, '_> {
             let is_worthwhile = parts.left.rows <= few && !self.optimizer.is_repeated;
             parts.stops_at_matches = parts.kind.tests_existence()
                 && (is_worthwhile || is_endless)
-                && self.graph.may_switch();
+                && self.graph.may_read_ahead();
             if is_swapped {
                 parts.swap();
             }

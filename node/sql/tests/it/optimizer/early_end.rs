@@ -85,3 +85,25 @@ fn a_subquery_for_one_parent_ends_at_its_first_child() {
         assert!(total(&plan, "rows read") <= 6, "{plan:#?}");
     }
 }
+
+#[test]
+fn a_write_to_one_parent_ends_its_subquery_at_the_first_child() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE p (id int PRIMARY KEY, v int); CREATE TABLE c (p int, n int, PRIMARY KEY (p, n));
+         INSERT INTO p SELECT n, 0 FROM generate_series(0, 4) n;
+         INSERT INTO c SELECT n % 4, n FROM generate_series(1, 2000) n; ANALYZE",
+    ));
+    let children = "EXISTS (SELECT FROM c WHERE c.p = id)";
+    for id in [1, 4] {
+        for write in ["UPDATE p SET v = 1 WHERE", "DELETE FROM p WHERE NOT"] {
+            let explain = format!("EXPLAIN ANALYZE {write} {children} AND id = {id}");
+            let plan = block_on(rows(&mut session, &explain));
+            assert!(total(&plan, "rows read") <= 6, "{plan:#?}");
+        }
+    }
+    let left = block_on(rows(&mut session, "SELECT * FROM p ORDER BY id"));
+    assert_eq!(left, ["0 0", "1 1", "2 0", "3 0"]);
+}
