@@ -458,8 +458,11 @@ impl Cluster {
                 kv::NodeDescriptor { node_id: id, locality: vec![tier], ..Default::default() };
             put(&self.local, layout::node_descriptor_key(NodeId(id)), node.encode_to_vec().into());
         }
-        let version = Version::NEWEST.to_string();
-        put(&self.local, layout::setting_key("version"), version.into());
+        self.set_version(Version::NEWEST);
+    }
+
+    pub(crate) fn set_version(&self, version: Version) {
+        put(&self.local, layout::setting_key("version"), version.to_string().into());
         for node in &self.nodes {
             block_on(node.runtime.refresh_settings()).expect("the settings can be read");
         }

@@ -1,10 +1,9 @@
 //! Tests that no definition is stored that a node of the earlier release cannot analyze.
 
-use crdb_keys::layout;
 use crdb_settings::Version;
 
 use crate::access::{code, must};
-use crate::harness::{Cluster, block_on, put};
+use crate::harness::Cluster;
 
 const TABLE: &str = "CREATE TABLE t (k int PRIMARY KEY, f float8, j jsonb, at timestamptz)";
 
@@ -54,11 +53,7 @@ const CHANGES: &[&str] = &[
 #[test]
 fn new_syntax_is_stored_only_after_the_finalization() {
     let cluster = Cluster::new(1);
-    let set_version = |version: Version| {
-        put(&cluster.local, layout::setting_key("version"), version.to_string().into());
-        block_on(cluster.nodes[0].runtime.refresh_settings()).unwrap();
-    };
-    set_version(Version::SCALE);
+    cluster.set_version(Version::SCALE);
     let mut session = cluster.session(0);
     must(&mut session, TABLE);
     let views = QUERIES.iter().zip(0..).map(|(query, n)| format!("CREATE VIEW v{n} AS {query}"));
@@ -75,7 +70,7 @@ fn new_syntax_is_stored_only_after_the_finalization() {
     );
     must(&mut session, "CREATE VIEW same AS SELECT user, (k, j) IS DISTINCT FROM (k, j) FROM t");
     assert_eq!(code(&mut session, "SELECT notices FROM old"), "42703");
-    set_version(Version::V0_2);
+    cluster.set_version(Version::V0_2);
     for sql in &gated {
         must(&mut session, sql);
     }
