@@ -66,10 +66,12 @@ impl Candidate {
 
     /// Returns the expected cost of the rows that a scan for `rows` matches reads before the first.
     /// Ids and times tend to grow together, so a range of one lies at one place in another's order.
-    fn correlation_cost(&self, rows: f64) -> f64 {
+    /// So may any rows that an index in the same order skips, which reads `narrowest` entries.
+    fn correlation_cost(&self, rows: f64, narrowest: f64) -> f64 {
         let is_bound = |e: &Expr| matches!(e, Expr::Compare(op, ..) if !matches!(op, CmpOp::Eq | CmpOp::NotEq));
         let has_range = self.scan.filter.iter().flat_map(Expr::and_operands).any(is_bound);
-        if has_range { CORRELATED_SHARE * (self.entries - rows).max(0.0) } else { 0.0 }
+        let needed = if has_range { rows.min(narrowest) } else { narrowest };
+        CORRELATED_SHARE * (self.entries - needed).max(0.0)
     }
 }
 
@@ -393,6 +395,9 @@ impl Optimizer<'_> {
         );
         let lock = if base.lock.is_some() && !is_looked_up { LOCK } else { 0.0 };
         let is_small = table_rows(&base.table) < SMALL_TABLE_ROWS;
+        // A union finds all its keys before the first row.
+        let stopping = candidates.iter().filter(|it| goal.fraction < 1.0 && it.search == 0.0);
+        let sizes = Vec::from_iter(stopping.map(|it| (it.order.sorted_prefix(&order), it.entries)));
         let costed = candidates.into_iter().map(|it| {
             let sorted = it.order.sorted_prefix(&order);
             let fraction = goal.fraction_for(sorted);
@@ -403,7 +408,9 @@ impl Optimizer<'_> {
             // The region does not count here: a scan must not read more rows, in more regions, to
             // save the second round trip of an index join.
             let cost = work + round_trips * LOCAL_ROUND_TRIP + goal.sort_cost(rows, sorted).total();
-            let risk = if fraction < 1.0 { it.correlation_cost(rows) } else { 0.0 };
+            let ordered = sizes.iter().filter(|(keys, _)| *keys >= sorted);
+            let narrowest = ordered.map(|(_, entries)| *entries).fold(it.entries, f64::min);
+            let risk = if fraction < 1.0 { it.correlation_cost(rows, narrowest) } else { 0.0 };
             (cost + risk, it, fraction, work, round_trips)
         });
         let (_, Candidate { mut scan, mut order, entries, .. }, fraction, work, round_trips) =

@@ -1,5 +1,6 @@
 //! Queries that read only the beginning of an input, whatever its estimate.
 
+use crdb_settings::Version;
 use crdb_sql::Limits;
 
 use super::rows_read::total;
@@ -106,4 +107,27 @@ fn a_write_to_one_parent_ends_its_subquery_at_the_first_child() {
     }
     let left = block_on(rows(&mut session, "SELECT * FROM p ORDER BY id"));
     assert_eq!(left, ["0 0", "1 1", "2 0", "3 0"]);
+}
+
+#[test]
+fn a_queue_is_polled_through_the_index_that_skips_its_finished_rows() {
+    for (index, version) in [("", Version::V0_2), ("WHERE state <> 'done'", Version::SCALE)] {
+        let cluster = Cluster::new(1);
+        cluster.set_version(version);
+        let mut session = cluster.session(0);
+        block_on(rows(
+            &mut session,
+            &format!(
+                "CREATE TABLE q (id int PRIMARY KEY, state text, v int); CREATE INDEX ON q (state) {index};
+                 INSERT INTO q SELECT n, CASE WHEN n < 1000 THEN 'done' ELSE 'new' END, n
+                     FROM generate_series(0, 1999) n; ANALYZE"
+            ),
+        ));
+        for lock in ["", "FOR UPDATE SKIP LOCKED"] {
+            let query = format!("SELECT v FROM q WHERE state = 'new' ORDER BY id LIMIT 1 {lock}");
+            assert_eq!(block_on(rows(&mut session, &query)), ["1000"]);
+            let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+            assert!(total(&plan, "rows read") <= 6, "{plan:#?}");
+        }
+    }
 }
