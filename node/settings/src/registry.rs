@@ -357,7 +357,7 @@ settings! {
         "sql.stats.automatic_collection.enabled",
         Kind::Bool,
         "true",
-        "refresh the statistics of a table with secondary indexes when many of its rows have changed",
+        "collect the statistics that a large query lacks, and refresh them when many rows have changed",
     );
     /// Whether READ COMMITTED may be chosen.
     READ_COMMITTED_ENABLED: bool = public(

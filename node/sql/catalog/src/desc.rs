@@ -180,6 +180,13 @@ impl TableDesc {
         !self.elements.indexes.is_empty() || self.elements.statistics.is_some()
     }
 
+    /// Whether it has no statistics, or only those of a version that took no samples.
+    pub fn lacks_statistics(&self) -> bool {
+        let statistics = self.elements.statistics.as_ref();
+        statistics
+            .is_none_or(|it| it.rows > 0 && it.columns.iter().all(|it| it.distribution.is_none()))
+    }
+
     /// Position of a public column by name.
     #[must_use]
     pub fn column_index(&self, name: &str) -> Option<usize> {

@@ -261,6 +261,9 @@ crdb_settings::limits! {
         /// The number of changed rows that, together with a fifth of the table, triggers a refresh
         /// of its statistics.
         pub statistics_changed_rows: u64 = 500, min 500;
+        /// The number of rows read by one statement that triggers the collection of the statistics
+        /// which its tables lack.
+        pub statistics_rows_read: u64 = 500, min 500;
         /// The number of operators that the optimizer plans for one statement, after which it
         /// tries no more alternatives.
         pub optimizer_effort: usize = 20_000, min 20_000;

@@ -9,10 +9,11 @@ use crdb_sql_catalog::TableUse;
 use crdb_sql_catalog::limits::Limits;
 use crdb_sql_catalog::role::RoleId;
 use crdb_sql_expr::{Env, EvalCtx, SlotValue, row_memory};
-use crdb_sql_plan::physical::{Profile, Work};
+use crdb_sql_plan::physical::{PlanTables, Profile, Work};
 use crdb_sql_runtime::activity::{CancelFlag, WriteFlag};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sql_runtime::memory::{Account, HeldBytes, HeldMemory, HeldTotal, spill_allowance};
+use crdb_sql_runtime::stale_tables::MissingStatistics;
 use crdb_sql_runtime::temp::{Entry, Run, RunReader, RunWriter, StoredRows};
 use crdb_sql_runtime::yield_budget::YieldBudget;
 use crdb_value::{Datum, Result, Row, SqlError};
@@ -137,6 +138,15 @@ impl<'a> ExecCtx<'a> {
     pub fn allow_nested(&mut self, tables: Arc<[TableUse]>, deferred: DeferredChecks) {
         let running = vec![tables];
         self.nesting = Some(Box::new(Nesting { running, deferred, has_failed: false }));
+    }
+
+    /// Makes the statement report the statistics that its plan lacked, if it reads many rows.
+    pub fn report_missing_statistics(&mut self, tables: &'a PlanTables) {
+        self.txn.missing_statistics = Some(MissingStatistics {
+            tables: &tables.unanalyzed,
+            after: self.limits.statistics_rows_read,
+            stale: &self.info.effects.stale_tables,
+        });
     }
 
     /// Returns the checks that nested statements have deferred.

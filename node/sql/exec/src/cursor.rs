@@ -60,6 +60,7 @@ async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
     };
     let txn = StatementTxn::borrowed(borrowed, lock_timeout);
     let mut ctx = ExecCtx::new(&info, &params, &cancel, &write_flag, txn);
+    ctx.report_missing_statistics(&plan.tables);
     let mut version = info.env.rights.catalog().map_or(0, |it| it.version());
     refresh_rights(&mut ctx, &plan, &mut version).await?;
     ctx.run_slots(query).await?;

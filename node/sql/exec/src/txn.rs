@@ -10,6 +10,7 @@ use crdb_sql_catalog::TableDesc;
 use crdb_sql_plan::physical::{LockWait, RowLock, Work};
 use crdb_sql_runtime::activity::{CancelFlag, WriteFlag};
 use crdb_sql_runtime::kv::{Batch, Reply, txn_error};
+use crdb_sql_runtime::stale_tables::MissingStatistics;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::coroutine::BorrowedTxn;
@@ -33,6 +34,8 @@ pub struct StatementTxn<'a> {
     pub(super) work: Option<Work>,
     /// The number of rows that the statement has read.
     pub(super) rows_read: u64,
+    /// Reported while the statement runs, because one with a bad plan may never end.
+    pub(super) missing_statistics: Option<MissingStatistics<'a>>,
     lock_timeout: Duration,
 }
 
@@ -79,6 +82,7 @@ impl<'a> StatementTxn<'a> {
             duplicate: None,
             work: None,
             rows_read: 0,
+            missing_statistics: None,
             lock_timeout,
         }
     }
@@ -94,6 +98,7 @@ impl<'a> StatementTxn<'a> {
             duplicate: None,
             work: None,
             rows_read: 0,
+            missing_statistics: None,
             lock_timeout,
         }
     }
@@ -143,6 +148,9 @@ impl<'a> StatementTxn<'a> {
         });
         let rows_read = rows.sum();
         self.rows_read += rows_read;
+        if let Some(missing) = self.missing_statistics.take_if(|it| self.rows_read >= it.after) {
+            missing.report();
+        }
         if let Some(work) = &mut self.work {
             work.add(Work { rows_read, round_trips: 1, spilled_bytes: 0 });
         }

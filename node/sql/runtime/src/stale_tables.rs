@@ -13,6 +13,8 @@ pub struct Staleness {
     pub changed_rows: u64,
     /// Whether an ANALYZE has left the table to the next refresh.
     pub is_requested: bool,
+    /// Whether a statement has read many rows by a plan that lacked its statistics.
+    pub is_needed: bool,
     /// The key of an intent that stopped the last refresh.
     pub blocked_at: Option<Key>,
 }
@@ -27,6 +29,7 @@ impl StaleTables {
         let known = tables.entry(table).or_default();
         known.changed_rows += more.changed_rows;
         known.is_requested |= more.is_requested;
+        known.is_needed |= more.is_needed;
         known.blocked_at = more.blocked_at.or(known.blocked_at.take());
     }
 
@@ -44,5 +47,22 @@ impl StaleTables {
 
     pub fn take(&self) -> BTreeMap<u64, Staleness> {
         std::mem::take(&mut self.0.lock())
+    }
+}
+
+/// The tables of a running statement that lack statistics.
+pub struct MissingStatistics<'a> {
+    pub tables: &'a [u64],
+    /// The number of rows read from which better statistics are worth a scan of each table.
+    pub after: u64,
+    /// The stale tables of the statement's transaction.
+    pub stale: &'a StaleTables,
+}
+
+impl MissingStatistics<'_> {
+    pub fn report(self) {
+        for table in self.tables {
+            self.stale.add(*table, Staleness { is_needed: true, ..Staleness::default() });
+        }
     }
 }

@@ -76,17 +76,20 @@ impl Sketch {
 }
 
 impl SchemaChanger {
-    /// Refreshes the statistics of the tables in which this node has changed many rows. The server
-    /// calls it every few seconds.
+    /// Refreshes the statistics of the tables in which this node has changed many rows, or read
+    /// many without statistics. The server calls it every few seconds.
     pub async fn refresh_statistics(&self) -> Result<()> {
         let catalog = self.node.catalog().pin().await?.data();
         let (limits, stale) = (&self.node.limits, &self.node.stale_tables);
         let mut due = Vec::new();
-        for (id, staleness) in stale.take() {
+        let takes_samples = self.node.settings.get(CLUSTER_VERSION) >= Version::V0_2;
+        for (id, mut staleness) in stale.take() {
             let Some(table) = catalog.table_by_id(id) else { continue };
             let rows = table.elements.statistics.as_ref().map_or(0, |it| it.rows);
             let is_changed = staleness.changed_rows >= limits.statistics_changed_rows + rows / 5;
-            if !is_changed && !staleness.is_requested || is_locked(&catalog, table) {
+            staleness.is_needed &= table.lacks_statistics();
+            let is_due = is_changed || staleness.is_needed && takes_samples;
+            if !is_due && !staleness.is_requested || is_locked(&catalog, table) {
                 stale.add(id, staleness);
             } else if staleness.is_requested || self.node.settings.get(AUTOMATIC_STATISTICS) {
                 due.push((table, staleness));

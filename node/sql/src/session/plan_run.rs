@@ -75,11 +75,12 @@ impl PlanRun<'_> {
         let result = match &plan.statement {
             StatementPlan::Query(query) => return self.query(plan, query, kv_slot).await,
             StatementPlan::Explain(explain) => explain_result(self.info, explain, None)?,
-            StatementPlan::ExplainAnalyze(plan) => {
-                Box::pin(self.explain_analyze(&mut self.ctx(kv_slot)?, plan, deferred)).await?
+            StatementPlan::ExplainAnalyze(explain) => {
+                let mut ctx = self.ctx(plan, kv_slot)?;
+                Box::pin(self.explain_analyze(&mut ctx, explain, deferred)).await?
             }
             statement => {
-                let mut ctx = self.ctx(kv_slot)?;
+                let mut ctx = self.ctx(plan, kv_slot)?;
                 let result = self.write(&mut ctx, statement, deferred).await?;
                 if result.rows.is_empty() {
                     result
@@ -102,6 +103,7 @@ impl PlanRun<'_> {
         let txn = StatementTxn::borrowed(borrowed, self.lock_timeout);
         let mut ctx = ExecCtx::new(self.info, self.params, self.cancel, self.write_flag, txn);
         ctx.allow_nested(Arc::clone(&plan.tables.uses), deferred.fork());
+        ctx.report_missing_statistics(&plan.tables);
         let result = match &plan.statement {
             StatementPlan::Query(query) => {
                 let rows = ctx.run_query(query).await?;
@@ -155,11 +157,17 @@ impl PlanRun<'_> {
         Ok(ExecResult { committed, ..result })
     }
 
-    fn ctx<'a>(&'a self, kv_slot: &'a mut Option<Txn>) -> Result<ExecCtx<'a>> {
+    fn ctx<'a>(
+        &'a self,
+        plan: &'a CachedPlan,
+        kv_slot: &'a mut Option<Txn>,
+    ) -> Result<ExecCtx<'a>> {
         let kv = kv_slot.as_mut().ok_or_else(no_transaction)?;
         let mut txn = StatementTxn::new(kv, self.autocommit, self.lock_timeout);
         txn.locks_reads = self.locks_reads;
-        Ok(ExecCtx::new(self.info, self.params, self.cancel, self.write_flag, txn))
+        let mut ctx = ExecCtx::new(self.info, self.params, self.cancel, self.write_flag, txn);
+        ctx.report_missing_statistics(&plan.tables);
+        Ok(ctx)
     }
 
     /// Runs a query until it ends or its rows exceed the buffer.
@@ -173,7 +181,7 @@ impl PlanRun<'_> {
             let tag = counted_tag("SELECT", rows.len());
             ExecResult { rows, tag, memory, ..ExecResult::default() }
         };
-        let mut ctx = self.ctx(kv_slot)?;
+        let mut ctx = self.ctx(plan, kv_slot)?;
         if let Some(rows) = ctx.run_fast_path(query).await? {
             self.release_locks(&mut ctx, query).await?;
             return Ok(PlanResult::Complete(selected(rows, ctx.into_memory())));
@@ -192,7 +200,7 @@ impl PlanRun<'_> {
                 return Ok(PlanResult::Partial(first, Box::new(rest)));
             }
         }
-        self.release_locks(&mut self.ctx(kv_slot)?, query).await?;
+        self.release_locks(&mut self.ctx(plan, kv_slot)?, query).await?;
         Ok(PlanResult::Complete(selected(rows, HeldMemory::of(memory))))
     }
 

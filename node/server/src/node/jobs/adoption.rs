@@ -58,7 +58,7 @@ impl JobAdoption {
     }
 }
 
-/// Refreshes the statistics of the tables that this node has changed.
+/// Refreshes the statistics of the tables that this node has changed or read.
 pub(crate) async fn refresh_statistics(sql: Arc<SqlNode>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;

@@ -89,6 +89,8 @@ pub struct PlanTables {
     pub offline: Vec<u64>,
     /// The ids of the tables that an ALTER TABLE has paused.
     pub paused: Vec<u64>,
+    /// The ids of the tables that lack statistics.
+    pub unanalyzed: Vec<u64>,
     /// The newest target of a write that is still in the state `Creating`.
     pub creating: Option<u64>,
     /// Whether the statement runs nested ones, whose tables are known only then.
@@ -118,6 +120,7 @@ impl PlanTables {
             modified: tables().map(|table| table.modified).max().unwrap_or(0),
             offline: offline.map(|table| table.modified).collect(),
             paused: tables().filter(|table| table.is_paused()).map(|table| table.id).collect(),
+            unanalyzed: tables().filter(|it| it.lacks_statistics()).map(|it| it.id).collect(),
             creating: target.map(|table| table.id),
             has_nested: false,
             has_lock_policy: false,

@@ -9,5 +9,6 @@ mod index_expressions;
 mod limit_fallback;
 mod lookup_fallback;
 mod memory;
+mod missing_statistics;
 mod rows_read;
 mod time_zones;
