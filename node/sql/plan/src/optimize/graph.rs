@@ -37,6 +37,8 @@ pub(super) struct Input<'n> {
     pub(super) rows: f64,
     /// Whether it certainly has at most one row.
     is_single: bool,
+    /// Whether it was written in a correlated subquery.
+    pub(super) is_decorrelated: bool,
 }
 
 impl Input<'_> {
@@ -169,6 +171,7 @@ impl<'n> Graph<'n> {
             lateral_columns: Vec::new(),
             rows: 1.0,
             is_single: node.is_unique_on(ColumnSet::default()),
+            is_decorrelated: join.is_some_and(|it| it.is_decorrelated),
         });
     }
 
@@ -191,7 +194,9 @@ impl<'n> Graph<'n> {
         if join.kind != JoinKind::Inner || join.is_lateral {
             return self.add_dependent(join, conditions);
         }
+        let left = self.inputs.len();
         maybe_grow(|| self.add_node(&join.right, conditions, room, is_fallible));
+        self.inputs.iter_mut().skip(left).for_each(|it| it.is_decorrelated |= join.is_decorrelated);
         conditions.extend(join.conditions.iter().map(|it| (it, None)));
     }
 

@@ -224,11 +224,8 @@ impl Search<'_, '_, '_> {
             return Ok(None);
         };
         let needed = columns_of(&keys);
-        let mut planned = self
-            .optimizer
-            .plan(&input.node.clone().then(Op::Distinct(keys)), Goal::all(&needed))?;
-        planned.cost.work *= self.guess_penalty(at);
-        Ok(Some(planned))
+        let distinct = input.node.clone().then(Op::Distinct(keys));
+        self.optimizer.plan(&distinct, Goal::all(&needed)).map(Some)
     }
 
     fn pipeline_start(&mut self, at: usize) -> Result<Option<Start>> {
@@ -260,9 +257,7 @@ impl Search<'_, '_, '_> {
 
     fn guess_penalty(&self, at: usize) -> f64 {
         let input = self.graph.inputs.get(at);
-        let is_guess = input.is_some_and(|it| {
-            it.join.is_some_and(|it| it.is_decorrelated) && !it.node.has_statistics()
-        });
+        let is_guess = input.is_some_and(|it| it.is_decorrelated && !it.node.has_statistics());
         if is_guess { GUESS_PENALTY } else { 1.0 }
     }
 
@@ -272,6 +267,7 @@ impl Search<'_, '_, '_> {
         let begin = |(start, it): (usize, &Start)| {
             let mut cost = it.planned.cost;
             cost.work *= if it.input == 0 { 1.0 } else { REORDER_PENALTY };
+            cost.work *= self.guess_penalty(it.input);
             Path { start, joined: 1 << it.input, steps: Vec::new(), rows: it.planned.rows, cost }
         };
         let mut paths: Vec<Path> = self
@@ -393,7 +389,8 @@ impl Search<'_, '_, '_> {
         // Without statistics a range may be the whole table, and no hash join would take over.
         let is_range_safe = keys.is_empty()
             || input.node.has_statistics()
-            || input.join.is_some_and(|it| it.is_decorrelated || it.is_lateral)
+            || input.is_decorrelated
+            || input.join.is_some_and(|it| it.is_lateral)
             || is_widened;
         for (conditions, is_batched) in wanted {
             let has_lookup = || {

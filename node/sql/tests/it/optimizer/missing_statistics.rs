@@ -21,12 +21,25 @@ fn cluster(version: Version) -> (Arc<Cluster>, Session) {
     (cluster, session)
 }
 
+fn rows_read(session: &mut Session, query: &str) -> u64 {
+    total(&block_on(rows(session, &format!("EXPLAIN ANALYZE {query}"))), "rows read")
+}
+
 /// Runs the automatic refresh, and returns whether it has stored any statistics.
 fn refresh(cluster: &Cluster) -> bool {
     let node = &cluster.nodes[0];
     let before = node.runtime.catalog().version();
     block_on(node.schema.refresh_statistics()).unwrap();
     node.runtime.catalog().version() > before
+}
+
+#[test]
+fn a_lateral_subquery_is_looked_up() {
+    let (_cluster, mut session) = cluster(Version::V0_2);
+    let query = "SELECT count(v)
+        FROM devices, LATERAL (SELECT * FROM events WHERE device = id AND at > 3990) e";
+    assert_eq!(block_on(rows(&mut session, query)), ["10"]);
+    assert_eq!(rows_read(&mut session, query), 14);
 }
 
 #[test]
