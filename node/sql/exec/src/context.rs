@@ -25,11 +25,9 @@ use super::txn::StatementTxn;
 /// The key of a cached scan: its plan node, its spans and its row limit.
 pub(super) type ScanKey = (usize, Vec<Span>, Option<u64>);
 
-/// The number of rows read after which a scan ends early. See `limit_fallback`.
+/// The number of rows read after which a plan is abandoned. See `limit_fallback`.
 pub(super) struct ScanBudget {
-    /// The address of the scan's plan node.
-    pub(super) scan: usize,
-    /// The statement's count of rows read at which it ends.
+    /// The statement's count of rows read from which scans fail.
     pub(super) until: u64,
     pub(super) is_spent: bool,
 }
@@ -242,6 +240,22 @@ impl<'a> ExecCtx<'a> {
     pub(super) fn may_defer(&self, error: &SqlError) -> bool {
         matches!(error.code.as_str().get(..2), Some("21" | "22"))
             && !self.nesting.as_ref().is_some_and(|it| it.has_failed)
+    }
+
+    /// Fails if the running plan has spent its budget. The operator that set it handles the error.
+    pub(super) fn check_scan_budget(&mut self) -> Result<()> {
+        match self.scan_budget.as_mut().filter(|it| self.txn.rows_read >= it.until) {
+            Some(budget) => {
+                budget.is_spent = true;
+                Err(SqlError::internal("a plan has spent its budget of rows"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the number of rows that the running plan may still read, as at least one.
+    pub(super) fn scan_budget_left(&self) -> Option<u64> {
+        self.scan_budget.as_ref().map(|it| it.until.saturating_sub(self.txn.rows_read).max(1))
     }
 
     /// Returns the number of keys for the next lookup in the table that the statement writes.

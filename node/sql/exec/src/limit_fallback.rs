@@ -1,6 +1,6 @@
 //! The switch from a scan that should stop early under a LIMIT, to a plan that reads all matches.
 //!
-//! The planner assumes that matches are spread evenly over a scan. If they are not, the scan ends
+//! The planner assumes that matches are spread evenly over a scan. If they are not, the scan fails
 //! at its budget, its rows are discarded, and the other plan runs instead. A probe after a smaller
 //! budget switches at once if the matches are far fewer than estimated.
 //!
@@ -18,8 +18,8 @@ use super::op::{BuildFn, NextBatch, Op, Operator};
 pub(super) struct FallbackOp<'p> {
     plan: &'p Plan,
     input: Op<'p>,
-    /// The address of the scan that drives `input`, and the fallback, until the first batch.
-    fallback: Option<(usize, &'p LimitFallback)>,
+    /// The fallback, until the first batch.
+    fallback: Option<&'p LimitFallback>,
     build: BuildFn,
     limit_hint: Option<u64>,
     is_done: bool,
@@ -27,7 +27,7 @@ pub(super) struct FallbackOp<'p> {
 
 impl<'p> FallbackOp<'p> {
     pub(super) fn new(plan: &'p Plan, fallback: &'p LimitFallback, build: BuildFn) -> Self {
-        let fallback = plan.driving_scan().map(|scan| (scan.address(), fallback));
+        let fallback = Some(fallback);
         Self { plan, input: build(plan), fallback, build, limit_hint: None, is_done: false }
     }
 
@@ -46,20 +46,22 @@ impl<'p> FallbackOp<'p> {
         Ok(rows)
     }
 
-    /// Returns the first batch, or `None` if `scan` has ended early after `budget` rows.
+    /// Returns the first batch, or `None` if the plan was abandoned after `budget` rows.
     async fn first_batch_within(
         &mut self,
         ctx: &mut ExecCtx<'_>,
-        scan: usize,
         budget: usize,
     ) -> Result<Option<Vec<Row>>> {
         let until = ctx.txn.rows_read.saturating_add(budget as u64);
-        let outer = ctx.scan_budget.replace(ScanBudget { scan, until, is_spent: false });
+        let outer = ctx.scan_budget.replace(ScanBudget { until, is_spent: false });
+        let (memory, outer_rows) = (ctx.memory, ctx.outer.len());
         let rows = self.first_batch(ctx).await;
-        let own = std::mem::replace(&mut ctx.scan_budget, outer);
-        // The last group of a scan that has ended early is incomplete, and may have failed.
-        let is_final = rows.as_ref().is_err_and(|error| !ctx.may_defer(error));
-        if is_final || own.is_none_or(|it| !it.is_spent) { rows.map(Some) } else { Ok(None) }
+        if std::mem::replace(&mut ctx.scan_budget, outer).is_none_or(|it| !it.is_spent) {
+            return rows.map(Some);
+        }
+        ctx.memory = memory;
+        ctx.outer.truncate(outer_rows);
+        Ok(None)
     }
 
     fn start(&mut self, plan: &'p Plan) {
@@ -71,17 +73,16 @@ impl<'p> FallbackOp<'p> {
     async fn try_first_plan(
         &mut self,
         ctx: &mut ExecCtx<'_>,
-        scan: usize,
         fallback: &LimitFallback,
     ) -> Result<Option<Vec<Row>>> {
         if let Some(probe) = &fallback.probe {
-            let rows = self.first_batch_within(ctx, scan, probe.after).await?;
+            let rows = self.first_batch_within(ctx, probe.after).await?;
             if rows.is_some() || has_few_keys(ctx, (self.build)(&probe.scan), probe.keys).await? {
                 return Ok(rows);
             }
             self.start(self.plan);
         }
-        self.first_batch_within(ctx, scan, fallback.after).await
+        self.first_batch_within(ctx, fallback.after).await
     }
 }
 
@@ -100,8 +101,8 @@ async fn has_few_keys(ctx: &mut ExecCtx<'_>, mut scan: Op<'_>, keys: usize) -> R
 impl Operator for FallbackOp<'_> {
     fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
         Box::pin(async move {
-            if let Some((scan, fallback)) = self.fallback.take() {
-                match self.try_first_plan(ctx, scan, fallback).await? {
+            if let Some(fallback) = self.fallback.take() {
+                match self.try_first_plan(ctx, fallback).await? {
                     Some(rows) => return Ok(Some(rows)),
                     None => self.start(&fallback.input),
                 }

@@ -154,13 +154,7 @@ impl<'p> ScanOp<'p> {
 
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         ctx.cancel.check()?;
-        if let Some(budget) = &mut ctx.scan_budget
-            && budget.scan == self.address()
-            && ctx.txn.rows_read >= budget.until
-        {
-            budget.is_spent = true;
-            return Ok(None);
-        }
+        ctx.check_scan_budget()?;
         if matches!(self.state, State::Start) {
             self.start(ctx).await?;
         }

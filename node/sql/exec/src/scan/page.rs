@@ -27,6 +27,7 @@ impl ScanOp<'_> {
         };
         let most =
             self.scan.lock.map_or(limits.scan_rows, |_| limits.lock_rows.min(limits.scan_rows));
+        let most = most.min(ctx.scan_budget_left().unwrap_or(most));
         growing_limit(ctx.rows_wanted, self.keys_read).max(least).min(most)
     }
 

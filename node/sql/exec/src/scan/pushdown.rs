@@ -124,9 +124,7 @@ impl<'p> ScanOp<'p> {
             return Err(error);
         }
         if pushed.page.rows.len() == 0 {
-            let budget = ctx.scan_budget.as_ref().filter(|it| it.scan == self.address());
-            pushed.reader.template.max_rows_read =
-                budget.map_or(0, |it| it.until.saturating_sub(ctx.txn.rows_read).max(1));
+            pushed.reader.template.max_rows_read = ctx.scan_budget_left().unwrap_or(0);
             let response = pushed.reader.next(ctx).await?;
             let is_end = response.is_none();
             pushed.begin_page(ctx, self.address(), response.unwrap_or_default())?;
