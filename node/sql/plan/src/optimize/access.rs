@@ -410,6 +410,7 @@ impl Optimizer<'_> {
             let cost = work + round_trips * LOCAL_ROUND_TRIP + goal.sort_cost(rows, sorted).total();
             let ordered = sizes.iter().filter(|(keys, _)| *keys >= sorted);
             let narrowest = ordered.map(|(_, entries)| *entries).fold(it.entries, f64::min);
+            let rows = if self.expects_clusters { rows } else { it.entries };
             let risk = if fraction < 1.0 { it.correlation_cost(rows, narrowest) } else { 0.0 };
             (cost + risk, it, fraction, work, round_trips)
         });

@@ -1,4 +1,4 @@
-//! The second plan of a LIMIT, for matches that are not spread evenly over the scan of the first.
+//! The second plan of a LIMIT, for matches that differ from their estimate in number or place.
 
 use crdb_value::Result;
 use crdb_value::stack::maybe_grow;
@@ -7,14 +7,24 @@ use super::cost::{SEEK, count};
 use super::optimizer::Optimizer;
 use super::order::RowOrder;
 use super::planned::{Goal, Planned};
-use crate::logical::{ColumnSet, Node};
-use crate::physical::{JoinStrategy, LimitFallback, LimitProbe, Plan, Scan, ScanOrder};
+use super::selectivity::table_rows;
+use crate::logical::Node;
+use crate::physical::{
+    FallbackKind, JoinStrategy, LimitFallback, LimitProbe, Plan, Scan, ScanOrder,
+};
 
 /// The assumed cost of a row that a plan reads. An index join reads two for one seek.
 const ROW_READ: f64 = (1.0 + SEEK) / 2.0;
 /// The factor by which a probe comes after the expected end of the first plan, and at least before
 /// the switch. It costs a round trip, and the first plan starts over after it.
 const PROBE_MARGIN: usize = 3;
+/// The share of the rows for which a scan in order is planned, so that any sort costs more.
+const FIRST_ROWS: f64 = 1e-9;
+/// The share of a sort's estimated rows that a promising scan in order may read before it.
+const HEAD_START_SHARE: f64 = 0.5;
+
+/// A plan, the number of rows read after which it runs, and its kind.
+type SecondPlan = (Planned, usize, FallbackKind);
 
 /// Returns the narrowest scan of a plan that depends on no other rows, unless all are full scans.
 fn narrowest_scan(plan: &Plan) -> Option<&Scan> {
@@ -53,38 +63,78 @@ fn probe(first: &Planned, whole: &Planned, after: usize) -> Option<LimitProbe> {
 }
 
 impl Optimizer<'_> {
-    /// Returns the plan for the input of a LIMIT, with a fallback if its scan drops most rows, and
-    /// a plan for all rows costs less than the whole scan, or would if its matches were few.
+    /// Returns the plan for the input of a LIMIT, with a fallback for a wrong estimate.
     pub(super) fn with_fallback(
         &mut self,
         planned: Planned,
         input: &Node,
-        needed: &ColumnSet,
+        goal: Goal<'_>,
     ) -> Result<(Planned, Option<Box<LimitFallback>>)> {
-        let least = self.settings.limits.limit_fallback_rows_min;
-        let scan = planned.plan.driving_scan().filter(|scan| {
-            scan.estimated_keys > 2.0 * planned.rows && count(scan.estimated_keys) > least
-        });
-        let Some(scan) = scan else { return Ok((planned, None)) };
         // A second run must have no effects.
-        let may_repeat = !input.is_volatile() && !input.has_locks();
-        if !may_repeat || !self.outer.is_empty() || !input.has_statistics() || !self.may_explore() {
+        if !self.outer.is_empty() || !self.may_explore() || input.is_volatile() || input.has_locks()
+        {
             return Ok((planned, None));
+        }
+        let second = match planned.plan.driving_scan() {
+            Some(scan) if goal.fraction < 1.0 => self.all_matches((&planned, scan), input, goal)?,
+            None if input.is_sorted() => self.ordered_scan(&planned, input, goal)?,
+            _ => None,
+        };
+        let Some((second, after, kind)) = second else { return Ok((planned, None)) };
+        // The two plans may differ in any order beyond that of the query.
+        let planned = Planned { order: RowOrder::default(), ..planned.narrowed(goal.needed) };
+        let second = second.select(&planned.layout).ok();
+        Ok((planned, second.map(|it| Box::new(LimitFallback { after, input: it.plan, kind }))))
+    }
+
+    /// Plans all rows, if the `scan` of the first plan drops most of its rows, and they cost less
+    /// than the whole scan, or would if its matches were few.
+    fn all_matches(
+        &mut self,
+        (first, scan): (&Planned, &Scan),
+        input: &Node,
+        goal: Goal<'_>,
+    ) -> Result<Option<SecondPlan>> {
+        let least = self.settings.limits.limit_fallback_rows_min;
+        let drops_most = scan.estimated_keys > 2.0 * first.rows;
+        if !drops_most || count(scan.estimated_keys) <= least || !input.has_statistics() {
+            return Ok(None);
         }
         let worst = scan.estimated_keys * if scan.is_index_join() { ROW_READ } else { 1.0 };
-        let whole = self.plan(input, Goal::all(needed))?;
-        let early = count(planned.cost.work).saturating_mul(PROBE_MARGIN).max(least);
+        let whole = self.plan(input, Goal::all(goal.needed))?;
+        let early = count(first.cost.work).saturating_mul(PROBE_MARGIN).max(least);
         let after = match whole.cost.work < worst {
-            true => count((whole.cost.work / ROW_READ).max(planned.cost.work)).max(least),
+            true => count((whole.cost.work / ROW_READ).max(first.cost.work)).max(least),
             false => usize::MAX,
         };
-        let probe = probe(&planned, &whole, early).filter(|_| after / PROBE_MARGIN > early);
-        if after == usize::MAX && probe.is_none() {
-            return Ok((planned, None));
+        let probe = probe(first, &whole, early).filter(|_| after / PROBE_MARGIN > early);
+        let is_useful = after < usize::MAX || probe.is_some();
+        Ok(is_useful.then_some((whole, after, FallbackKind::AllMatches(probe))))
+    }
+
+    /// Plans a scan in the wanted order, if the `first` plan sorts a small part of a table.
+    fn ordered_scan(
+        &mut self,
+        first: &Planned,
+        input: &Node,
+        goal: Goal<'_>,
+    ) -> Result<Option<SecondPlan>> {
+        let least = self.settings.limits.limit_fallback_rows_min;
+        // A row costs at least 1, so the plan ends within this budget if its estimate holds.
+        let after = count(first.cost.total()).max(least);
+        let is_large = |it: &Node| matches!(it, Node::Scan(scan) if count(table_rows(&scan.source.table)) > after);
+        if !input.any(&mut |it| is_large(it)) || input.has_virtual_table() {
+            return Ok(None);
         }
-        // The two plans may differ in any order beyond that of the query.
-        let planned = Planned { order: RowOrder::default(), ..planned.narrowed(needed) };
-        let fallback = whole.select(&planned.layout).ok();
-        Ok((planned, fallback.map(|it| Box::new(LimitFallback { after, input: it.plan, probe }))))
+        let expected = std::mem::replace(&mut self.expects_clusters, false);
+        let ordered = self.plan(input, Goal { fraction: FIRST_ROWS, ..Goal::all(goal.needed) });
+        self.expects_clusters = expected;
+        let ordered = ordered?;
+        let Some(scan) = ordered.plan.driving_scan() else { return Ok(None) };
+        // It would be the first plan, but for the risk of clustered matches.
+        let is_promising = scan.estimated_keys * goal.fraction < first.cost.work;
+        let head_start = count(HEAD_START_SHARE * first.cost.work / ROW_READ);
+        let head_start = Some(head_start).filter(|it| is_promising && *it >= least);
+        Ok(Some((ordered, after, FallbackKind::OrderedScan { head_start })))
     }
 }

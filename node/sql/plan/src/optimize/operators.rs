@@ -201,8 +201,8 @@ impl Optimizer<'_> {
         };
         let mut planned = self.plan(input, Goal { order: &[], fraction, ..goal })?;
         let mut fallback = None;
-        if fraction < 1.0 {
-            (planned, fallback) = self.with_fallback(planned, input, goal.needed)?;
+        if limit.is_some() {
+            (planned, fallback) = self.with_fallback(planned, input, Goal { fraction, ..goal })?;
         }
         planned.rows =
             limit.map_or(planned.rows, |it| planned.rows.min(self.estimator.count(it).max(1.0)));

@@ -40,6 +40,8 @@ pub(super) struct Optimizer<'a> {
     pub(super) effort: usize,
     /// Whether an estimate has decided between indexes or joins.
     pub(super) has_choices: bool,
+    /// Whether the cost of a scan under LIMIT allows for matches that lie at its far end.
+    pub(super) expects_clusters: bool,
 }
 
 impl<'a> Optimizer<'a> {
@@ -53,6 +55,7 @@ impl<'a> Optimizer<'a> {
             lookup_depth: 0,
             effort: 0,
             has_choices: false,
+            expects_clusters: true,
         }
     }
 

@@ -150,7 +150,7 @@ impl Search<'_, '_, '_> {
         let total = |path: &Path| {
             let sorted = self.starts.get(path.start).map_or(0, |it| it.sorted);
             (path.cost + self.goal.sort_cost(path.rows, sorted)).total()
-                + self.clustering_cost(path)
+                + if self.optimizer.expects_clusters { self.clustering_cost(path) } else { 0.0 }
                 + self.unmatched_cost(path)
         };
         let best = paths.into_iter().flatten().min_by(|a, b| total(a).total_cmp(&total(b)));

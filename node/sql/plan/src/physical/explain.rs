@@ -8,7 +8,9 @@ use crdb_value::stack::maybe_grow;
 use crdb_value::{Decimal, Json, Result, SqlError, SqlState};
 
 use super::profile::{Profile, Work};
-use super::query::{Grouping, Join, JoinKind, JoinStrategy, Plan, QueryPlan, SlotPlan};
+use super::query::{
+    FallbackKind, Grouping, Join, JoinKind, JoinStrategy, LimitFallback, Plan, QueryPlan, SlotPlan,
+};
 use super::scan::{Access, Scan};
 use super::statement::StatementPlan;
 
@@ -295,15 +297,7 @@ impl<'a> Explainer<'a> {
             Plan::Merge { inputs, .. } => over("union all (ordered)", &inputs.each_ref()),
             Plan::Limit { input, fallback, .. } => {
                 let mut limit = over("limit", &[input]);
-                let probe = fallback.as_ref().and_then(|it| it.probe.as_ref()).map(|it| &it.scan);
-                limit.inputs.extend(probe.filter(|it| self.has_run(it)).map(|plan| {
-                    Operator::new("count of the matches", vec![self.plan(plan, ParentWork::Limit)])
-                }));
-                let fallback = fallback.as_ref().map(|it| &it.input).filter(|it| self.has_run(it));
-                limit.inputs.extend(fallback.map(|plan| {
-                    let input = self.plan(plan, ParentWork::Limit);
-                    Operator::new("switched to a plan for all matches", vec![input])
-                }));
+                limit.inputs.extend(fallback.iter().flat_map(|it| self.limit_fallback(it)));
                 limit
             }
             Plan::Lock { input, targets } => {
@@ -360,6 +354,22 @@ impl<'a> Explainer<'a> {
             join.subquery_filter.iter().flat_map(|(items, _)| items).filter_map(|it| it.plan());
         inputs.extend(subqueries.map(|plan| self.plan(plan, ParentWork::Nothing)));
         Operator::new(name, inputs)
+    }
+
+    /// Lists the parts of a LIMIT's fallback that have run.
+    fn limit_fallback(self, fallback: &LimitFallback) -> Vec<Operator> {
+        let (probe, name) = match &fallback.kind {
+            FallbackKind::AllMatches(probe) => {
+                (probe.as_ref(), "switched to a plan for all matches")
+            }
+            FallbackKind::OrderedScan { .. } => (None, "tried a scan in order"),
+        };
+        let probe = probe.map(|it| ("count of the matches", &it.scan));
+        let parts = probe.into_iter().chain([(name, &fallback.input)]);
+        parts
+            .filter(|(_, plan)| self.has_run(plan))
+            .map(|(name, plan)| Operator::new(name, vec![self.plan(plan, ParentWork::Limit)]))
+            .collect()
     }
 
     fn has_run(&self, plan: &Plan) -> bool {

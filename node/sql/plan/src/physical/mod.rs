@@ -38,9 +38,9 @@ pub use prepared::{
 pub use profile::{Profile, Work};
 pub use program::ScanPushdown;
 pub use query::{
-    AdvisoryMode, ApplyItem, ApplyKind, BlockingFn, Grouping, HashFallback, Join, JoinKind,
-    JoinStrategy, LimitFallback, LimitProbe, LookupFallback, MergeKey, Plan, QueryPlan, Recursive,
-    SequenceDraw, SetKind, ShowPlan, SizedPart, SlotKind, SlotPlan, SubqueryKind,
+    AdvisoryMode, ApplyItem, ApplyKind, BlockingFn, FallbackKind, Grouping, HashFallback, Join,
+    JoinKind, JoinStrategy, LimitFallback, LimitProbe, LookupFallback, MergeKey, Plan, QueryPlan,
+    Recursive, SequenceDraw, SetKind, ShowPlan, SizedPart, SlotKind, SlotPlan, SubqueryKind,
 };
 pub use row_lock::{LockTarget, LockWait, RowLock};
 pub(crate) use scan::IndexHint;

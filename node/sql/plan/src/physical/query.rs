@@ -126,14 +126,23 @@ pub struct LookupFallback {
     pub input: Plan,
 }
 
-/// The plan that replaces the input of a LIMIT if its scan does not stop as early as estimated.
+/// The plan that replaces the input of a LIMIT if that reads more rows than estimated.
 #[derive(Clone, Debug)]
 pub struct LimitFallback {
     /// The number of rows that are read before it takes over.
     pub after: usize,
-    /// The same rows with the same columns, from a plan for all of them.
+    /// The same rows with the same columns.
     pub input: Plan,
-    pub probe: Option<LimitProbe>,
+    pub kind: FallbackKind,
+}
+
+#[derive(Clone, Debug)]
+pub enum FallbackKind {
+    /// It finds all matches, and replaces a scan that does not stop early.
+    AllMatches(Option<LimitProbe>),
+    /// It scans in the wanted order, and takes turns with a sort that has too many matches. With a
+    /// `head_start` it runs first, for that many rows.
+    OrderedScan { head_start: Option<usize> },
 }
 
 /// The test whether a [`LimitFallback`] has far fewer rows than estimated, and so takes over early.

@@ -1,9 +1,10 @@
-//! The plan that takes over from a scan under LIMIT whose matches lie at its far end.
+//! The second plan of a LIMIT, which takes over from one that reads more than estimated.
 
 use crdb_sql::Limits;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use super::rows_read::total;
 use crate::harness::{Cluster, block_on, rows};
 
 const SCHEMA: &str = "CREATE TABLE parents (id int PRIMARY KEY, kind int);
@@ -151,4 +152,74 @@ fn a_page_of_far_fewer_matches_than_estimated_switches_early() {
             assert!(plan.iter().any(|it| it.ends_with("count of the matches")), "{plan:#?}");
         }
     }
+}
+
+/// A table with far more matches than estimated. Those of `/old/` and of tenant 2 have low ids.
+const SKEWED: &str = "CREATE TABLE tenants (id int PRIMARY KEY, plan text);
+    CREATE TABLE docs (id int PRIMARY KEY, path text, size int, tenant int, v int,
+        INDEX (path), INDEX (size), INDEX (tenant));
+    INSERT INTO tenants SELECT n, 'p' || n FROM generate_series(1, 300) n;
+    INSERT INTO docs SELECT n, CASE WHEN n <= 1000 THEN '/old/' ELSE '/new/' END || n, n * 7 % 1000,
+        CASE WHEN n <= 1000 THEN 2 WHEN n % 10 > 0 THEN 1 ELSE 3 + n / 10 % 298 END, n
+        FROM generate_series(1, 4000) n; ANALYZE";
+
+#[test]
+fn a_sort_of_far_more_matches_than_estimated_takes_turns_with_a_scan() {
+    let cluster =
+        Cluster::with(1, (Limits::default(), crdb_kv::Limits::default()), |local| local).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, SKEWED));
+    for (condition, expected, most) in [
+        ("path LIKE '/new/%'", "4000, 3999", 500),
+        ("size BETWEEN (SELECT 1) AND (SELECT 999)", "3999, 3998", 1000),
+        ("tenant IN (SELECT id FROM tenants WHERE plan = 'p1')", "3999, 3998", 1500),
+        // The scan loses, and all turns together read at most three times the sort's 2,000 rows.
+        ("path LIKE '/old/%'", "1000, 999", 6000),
+        ("v / (id - 4000) <= 0 AND path LIKE '/old/%'", "1000, 999", 6000),
+    ] {
+        let query = format!("SELECT v FROM docs WHERE {condition} ORDER BY id DESC LIMIT 2");
+        assert_eq!(block_on(rows(&mut session, &query)).join(", "), expected, "{query}");
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        assert!(total(&plan, "rows read") <= most, "{query}: {plan:#?}");
+        assert!(plan.iter().any(|it| it.ends_with("tried a scan in order")), "{plan:#?}");
+    }
+}
+
+#[test]
+fn random_pages_are_the_same_after_turns() {
+    let seed = crdb_testkit::seed();
+    let mut rng = StdRng::seed_from_u64(seed);
+    let limits = Limits {
+        limit_fallback_rows_min: rng.random_range(1..100),
+        batch_rows: rng.random_range(1..200),
+        scan_rows: rng.random_range(20..500),
+        ..Limits::default()
+    };
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| local).upgraded();
+    let (mut session, mut as_written) = (cluster.session(0), cluster.session(0));
+    block_on(rows(&mut session, SKEWED));
+    block_on(rows(&mut as_written, "SET enable_optimizer = off"));
+    let shared = "WITH w AS MATERIALIZED (SELECT id FROM tenants)";
+    let mut turns = 0;
+    for condition in [
+        "path LIKE '/old/%'",
+        "path LIKE '/new/%' AND tenant IN (SELECT id FROM w)",
+        "path LIKE '/new/%' AND NOT EXISTS (SELECT FROM w WHERE w.id = size)",
+        "path LIKE '/old/%' AND v > (SELECT max(t.id) FROM tenants t WHERE t.id = tenant LIMIT 1)",
+        "path LIKE '/old/%' OR path LIKE '/new/2%'",
+        "tenant IN (SELECT id FROM tenants WHERE plan = 'p2')",
+    ] {
+        for direction in ["ASC", "DESC"] {
+            let (limit, offset) = (rng.random_range(1..30), rng.random_range(0..3));
+            let query = format!(
+                "{shared} SELECT v FROM docs WHERE {condition}
+                 ORDER BY id {direction} LIMIT {limit} OFFSET {offset}"
+            );
+            let expected = block_on(rows(&mut as_written, &query));
+            assert_eq!(block_on(rows(&mut session, &query)), expected, "seed {seed}: {query}");
+            let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+            turns += plan.iter().filter(|it| it.ends_with("tried a scan in order")).count();
+        }
+    }
+    assert!(turns >= 4, "seed {seed}: only {turns} queries took turns");
 }
