@@ -1,7 +1,7 @@
 //! The distribution of a column's values: its frequent values and its histogram.
 //!
-//! Descriptors are stored in every region, so a distribution holds no text. A frequent value is
-//! known by its fingerprint, and only numbers, dates and times have a histogram.
+//! Descriptors are stored in every region, so a frequent value is known only by its fingerprint.
+//! Numbers, dates and times have a histogram, and an indexed text has its frequent prefixes.
 #![expect(clippy::cast_precision_loss, reason = "estimates are approximate")]
 
 use crdb_value::Datum;
@@ -9,9 +9,10 @@ use prost::Message;
 
 use crate::encoding::encode_key_datum;
 use crate::limits::Limits;
+use crate::prefixes::{PREFIX_BYTES, Prefixes};
 
 /// The number of times that a value has to be in a partial sample to count as frequent.
-const SIGNIFICANT_COUNT: usize = 8;
+pub(crate) const SIGNIFICANT_COUNT: usize = 8;
 
 /// The distribution of the values of a column other than NULL.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -28,13 +29,20 @@ pub struct Distribution {
     /// The bounds of buckets with equally many values, each as the bits of its position.
     #[prost(fixed64, repeated, tag = "4")]
     pub bounds: Vec<u64>,
+    #[prost(message, optional, tag = "5")]
+    pub prefixes: Option<Prefixes>,
 }
 
-/// Returns the FNV-1a hash of a value's key encoding. It is stored, so it must never change.
+/// Returns the FNV-1a hash. It is stored, so it must never change.
+pub(crate) fn fnv1a(bytes: &[u8]) -> u32 {
+    bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
+}
+
+/// Returns the hash of a value's key encoding.
 fn fingerprint(value: &Datum) -> u32 {
     let mut key = Vec::new();
     encode_key_datum(&mut key, value, false);
-    key.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
+    fnv1a(&key)
 }
 
 /// Returns the place of a finite number, date or time on the axis of a histogram.
@@ -75,6 +83,22 @@ impl Distribution {
         found.map_or_else(|| self.rare_share(distinct), |(_, count)| self.share(*count))
     }
 
+    /// Returns the share of the texts with a prefix, or 0 if it is not known to be frequent.
+    pub fn prefix_share(&self, prefix: &str) -> f64 {
+        self.share(self.prefixes.as_ref().map_or(0, |it| it.count(prefix.as_bytes())))
+    }
+
+    /// Returns the share of the texts that are known to lie between two others.
+    pub fn share_between(&self, low: &str, high: &str) -> f64 {
+        let between = |it: &Prefixes| it.count_between(low.as_bytes(), high.as_bytes());
+        self.share(self.prefixes.as_ref().map_or(0, between))
+    }
+
+    /// Removes the parts from which values of the table can be recovered.
+    pub fn remove_values(&mut self) {
+        (self.bounds, self.prefixes) = (Vec::new(), None);
+    }
+
     /// Returns the share of the values that are below `value`, or at most it if `is_inclusive`.
     pub fn share_below(&self, value: &Datum, is_inclusive: bool) -> Option<f64> {
         let buckets = self.bounds.len().checked_sub(1).filter(|it| *it > 0)?;
@@ -94,11 +118,12 @@ impl Distribution {
     }
 }
 
-/// A value of a sample, without its contents.
-#[derive(Clone, Copy)]
+/// A value of a sample, in a bounded size.
 struct SampledValue {
     fingerprint: u32,
     position: Option<f64>,
+    /// The first bytes of an indexed text.
+    prefix: Option<Box<[u8]>>,
 }
 
 /// A uniform sample of some columns of a table, of bounded size.
@@ -106,7 +131,8 @@ struct SampledValue {
 /// It takes the rows whose number hashes to at least `level` trailing zeros, and raises the level
 /// when it is full.
 pub struct Sample {
-    columns: Vec<usize>,
+    /// The position of each column, and whether it is in the key of an index.
+    columns: Vec<(usize, bool)>,
     capacity: usize,
     seen: u64,
     level: u32,
@@ -115,8 +141,9 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// Creates a sample of at most `capacity` rows, for the columns at these positions.
-    pub fn new(columns: Vec<usize>, capacity: usize) -> Self {
+    /// Creates a sample of at most `capacity` rows, for the columns at these positions. Each has
+    /// a flag for whether it is indexed.
+    pub fn new(columns: Vec<(usize, bool)>, capacity: usize) -> Self {
         Self { columns, capacity, seen: 0, level: 0, rows: Vec::new() }
     }
 
@@ -129,9 +156,17 @@ impl Sample {
         if level < self.level {
             return;
         }
-        let value = |at: &usize| {
+        let value = |(at, is_indexed): &(usize, bool)| {
             let value = row.get(*at).filter(|it| !it.is_null())?;
-            Some(SampledValue { fingerprint: fingerprint(value), position: position(value) })
+            let prefix = match value {
+                Datum::Text(it) if *is_indexed => Some(it.bytes().take(PREFIX_BYTES).collect()),
+                _ => None,
+            };
+            Some(SampledValue {
+                fingerprint: fingerprint(value),
+                position: position(value),
+                prefix,
+            })
         };
         self.rows.push((level, self.columns.iter().map(value).collect()));
         if self.rows.len() > self.capacity {
@@ -142,8 +177,8 @@ impl Sample {
 
     /// Returns the distribution of the column at a position, if the sample has values of it.
     pub fn distribution(&self, column: usize, limits: &Limits) -> Option<Distribution> {
-        let nth = self.columns.iter().position(|it| *it == column)?;
-        let values = || self.rows.iter().filter_map(|(_, row)| *row.get(nth)?);
+        let nth = self.columns.iter().position(|(at, _)| *at == column)?;
+        let values = || self.rows.iter().filter_map(|(_, row)| row.get(nth)?.as_ref());
         let mut fingerprints: Vec<u32> = values().map(|it| it.fingerprint).collect();
         let sampled = u32::try_from(fingerprints.len()).ok().filter(|it| *it > 0)?;
         fingerprints.sort_unstable();
@@ -165,7 +200,9 @@ impl Sample {
         let last = positions.len().saturating_sub(1);
         let buckets = limits.statistics_buckets.min(last).max(1);
         let bounds = (0..=buckets).filter_map(|nth| positions.get(nth * last / buckets));
+        let texts = values().filter_map(|it| it.prefix.as_deref()).collect();
         Some(Distribution {
+            prefixes: Prefixes::of(texts, limits.statistics_prefixes),
             sampled,
             frequent,
             counts,
@@ -180,7 +217,7 @@ mod tests {
 
     fn distribution(values: impl Iterator<Item = Datum>) -> Distribution {
         let limits = Limits::default();
-        let mut sample = Sample::new(vec![0], limits.statistics_sample_rows);
+        let mut sample = Sample::new(vec![(0, true)], limits.statistics_sample_rows);
         for value in values {
             sample.add(&[value]);
             assert!(sample.rows.len() <= limits.statistics_sample_rows);

@@ -417,7 +417,7 @@ mod tests {
             b"\x08\x09\x10\x01\x1a\x04\x08\x01\x10\x09\x22\x17\x0a\x02-a\x12\x11\x10\x03\x18\x02\
             \x22\x0b\x08\x07\x12\x04\x05\0\0\0\x1a\x01\x04";
         let distribution =
-            Distribution { sampled: 7, frequent: vec![5], counts: vec![4], bounds: Vec::new() };
+            Distribution { sampled: 7, frequent: vec![5], counts: vec![4], ..Default::default() };
         let values =
             ColumnStatistics { column: 0, distinct: 3, nulls: 2, distribution: Some(distribution) };
         let statistics = Statistics {

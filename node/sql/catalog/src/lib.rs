@@ -36,6 +36,7 @@ pub mod operator_class;
 pub mod partition;
 mod plan_needs;
 pub mod policy;
+pub mod prefixes;
 mod references;
 mod relation;
 mod remap;

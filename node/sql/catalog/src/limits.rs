@@ -258,6 +258,8 @@ crdb_settings::limits! {
         pub statistics_buckets: usize = 64, min 64;
         /// The maximum number of frequent values of a column.
         pub statistics_frequent_values: usize = 32, min 32;
+        /// The maximum number of frequent prefixes of an indexed text.
+        pub statistics_prefixes: usize = 128, min 128;
         /// The number of changed rows that, together with a fifth of the table, triggers a refresh
         /// of its statistics.
         pub statistics_changed_rows: u64 = 500, min 500;

@@ -12,7 +12,7 @@ use crdb_keys::encoding::next_key;
 use crdb_keys::{Key, Span, layout};
 use crdb_kv::{ReadOptions, TxnError, TxnOptions};
 use crdb_settings::{AUTOMATIC_STATISTICS, CLUSTER_VERSION, Version};
-use crdb_sql_catalog::distribution::Sample;
+use crdb_sql_catalog::distribution::{Distribution, Sample};
 use crdb_sql_catalog::elements::{ColumnStatistics, ExpressionStatistics, Statistics};
 use crdb_sql_catalog::encoding::{RowDecoder, is_key_type};
 use crdb_sql_catalog::{CatalogData, DescState, TableDesc};
@@ -149,7 +149,7 @@ impl SchemaChanger {
                 return Ok(Decision::Done(Analysis::Blocked(None)));
             };
             let mut statistics = statistics.clone();
-            // The bounds of a histogram are values, and the catalog is stored in every region.
+            // The catalog is stored in every region.
             if snapshot
                 .table_by_id(table.id)
                 .is_some_and(|it| snapshot.has_constrained_replicas(it))
@@ -157,7 +157,7 @@ impl SchemaChanger {
                 let computed = statistics.expressions.iter_mut().map(|it| &mut it.values);
                 let all = statistics.columns.iter_mut().chain(computed);
                 let distributions = all.flat_map(|it| &mut it.distribution);
-                distributions.for_each(|it| it.bounds.clear());
+                distributions.for_each(Distribution::remove_values);
             }
             // No statement has to wait for this, so `modified` stays.
             table.elements.statistics = Some(statistics);
@@ -180,7 +180,7 @@ impl SchemaChanger {
         // The values of the expressions follow the columns.
         let width = wanted.len();
         let mut sampled = self.sampled_columns(table, &wanted);
-        sampled.extend(width..width + expressions.len());
+        sampled.extend((width..width + expressions.len()).map(|at| (at, true)));
         let mut operands = Vec::new();
         expressions.iter().for_each(|(_, e)| e.columns(&mut operands));
         wanted.iter_mut().enumerate().for_each(|(at, it)| *it |= operands.contains(&at));
@@ -266,17 +266,20 @@ impl SchemaChanger {
         }
     }
 
-    /// Lists the positions of the `wanted` columns that get a distribution.
-    fn sampled_columns(&self, table: &TableDesc, wanted: &[bool]) -> Vec<usize> {
+    /// Lists the positions of the `wanted` columns that get a distribution, each with whether it
+    /// is in a key.
+    fn sampled_columns(&self, table: &TableDesc, wanted: &[bool]) -> Vec<(usize, bool)> {
         if self.node.settings.get(CLUSTER_VERSION) < Version::V0_2 {
             return Vec::new();
         }
         let parts = table.elements.indexes.iter().flat_map(|index| &index.key);
         let indexed: BTreeSet<usize> =
             parts.filter_map(|it| table.column_by_id(it.column)).collect();
-        let mut columns: Vec<usize> =
-            wanted.iter().enumerate().filter_map(|(at, it)| it.then_some(at)).collect();
-        columns.sort_by_key(|at| !(table.is_key_column(*at) || indexed.contains(at)));
+        let positions = wanted.iter().enumerate().filter_map(|(at, it)| it.then_some(at));
+        let mut columns = Vec::from_iter(
+            positions.map(|at| (at, table.is_key_column(at) || indexed.contains(&at))),
+        );
+        columns.sort_by_key(|(_, is_indexed)| !is_indexed);
         columns.truncate(self.node.limits.statistics_columns);
         columns
     }

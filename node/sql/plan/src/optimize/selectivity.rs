@@ -27,7 +27,7 @@ const BOUND_SHARE: f64 = 0.1;
 const UNSEEN_SHARE: f64 = 0.001;
 /// The assumed share of rows that pass any other condition.
 pub(super) const OTHER_SHARE: f64 = 0.5;
-/// The length from which a prefix is assumed to be rare.
+/// The length from which a prefix that is not among the frequent ones is assumed to be rare.
 const RARE_PREFIX_CHARS: usize = 3;
 /// The factor by which a frequent value must exceed a rare one for the difference to matter.
 const SKEW: f64 = 4.0;
@@ -141,6 +141,16 @@ impl<'a> ColumnEstimate<'a> {
         1.0 - self.null_share.unwrap_or(0.0)
     }
 
+    /// Returns the share of the texts that have `length` characters in common, of which `frequent`
+    /// looks up those with frequent prefixes.
+    fn prefix_share(self, length: usize, frequent: impl FnOnce(&Distribution) -> f64) -> f64 {
+        let Some(known) = self.distribution.filter(|it| it.prefixes.is_some()) else {
+            return EQUAL_SHARE;
+        };
+        let rare = if length < RARE_PREFIX_CHARS { EQUAL_SHARE } else { UNSEEN_SHARE };
+        rare.max(self.set_share() * frequent(known))
+    }
+
     fn average_share(self) -> f64 {
         self.distinct.map_or(EQUAL_SHARE, |it| self.set_share() / it)
     }
@@ -181,11 +191,6 @@ struct Interval<'e> {
     set_share: f64,
     low: f64,
     high: f64,
-}
-
-/// Returns the assumed share of texts that have a prefix of this many characters.
-fn prefix_share(length: usize) -> f64 {
-    if length < RARE_PREFIX_CHARS { EQUAL_SHARE } else { UNSEEN_SHARE }
 }
 
 fn has_parameter(e: &Expr) -> bool {
@@ -258,7 +263,10 @@ impl<'a> Estimator<'a> {
                 match texts.iter().find(|(known, _)| *known == operand) {
                     Some((_, other)) => {
                         let same = other.chars().zip(bound.chars()).take_while(|(a, b)| a == b);
-                        share *= prefix_share(same.count()) / BOUND_SHARE;
+                        let (low, high) = (bound.min(other), bound.max(other));
+                        share *= estimate_of(operand, columns)
+                            .prefix_share(same.count(), |it| it.share_between(low, high))
+                            / BOUND_SHARE;
                     }
                     None => share *= BOUND_SHARE,
                 }
@@ -397,7 +405,8 @@ impl<'a> Estimator<'a> {
                     left.iter().map(|e| estimate_of(e, columns).average_share()).product();
                 share * self.rows_of_slot(*slot)
             }
-            e if let Some((_, prefix)) = required_prefix(e) => prefix_share(prefix.chars().count()),
+            e if let Some((text, prefix)) = required_prefix(e) => estimate_of(text, columns)
+                .prefix_share(prefix.chars().count(), |it| it.prefix_share(&prefix)),
             Expr::Call(function, args) if matches!(function.0.name, "like" | "ilike") => {
                 match args.get(1) {
                     Some(Expr::Const(Datum::Text(pattern))) if !pattern.starts_with(['%', '_']) => {

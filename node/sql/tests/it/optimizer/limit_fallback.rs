@@ -154,14 +154,16 @@ fn a_page_of_far_fewer_matches_than_estimated_switches_early() {
     }
 }
 
-/// A table with far more matches than estimated. Those of `/old/` and of tenant 2 have low ids.
+/// A table with far more matches than estimated. Those of `/old/` and of tenant 2 have low ids. The
+/// statistics are from before the paths got these prefixes.
 const SKEWED: &str = "CREATE TABLE tenants (id int PRIMARY KEY, plan text);
     CREATE TABLE docs (id int PRIMARY KEY, path text, size int, tenant int, v int,
         INDEX (path), INDEX (size), INDEX (tenant));
     INSERT INTO tenants SELECT n, 'p' || n FROM generate_series(1, 300) n;
-    INSERT INTO docs SELECT n, CASE WHEN n <= 1000 THEN '/old/' ELSE '/new/' END || n, n * 7 % 1000,
+    INSERT INTO docs SELECT n, n::text, n * 7 % 1000,
         CASE WHEN n <= 1000 THEN 2 WHEN n % 10 > 0 THEN 1 ELSE 3 + n / 10 % 298 END, n
-        FROM generate_series(1, 4000) n; ANALYZE";
+        FROM generate_series(1, 4000) n; ANALYZE;
+    UPDATE docs SET path = CASE WHEN id <= 1000 THEN '/old/' ELSE '/new/' END || path";
 
 #[test]
 fn a_sort_of_far_more_matches_than_estimated_takes_turns_with_a_scan() {

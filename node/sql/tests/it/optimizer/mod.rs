@@ -10,5 +10,6 @@ mod limit_fallback;
 mod lookup_fallback;
 mod memory;
 mod missing_statistics;
+mod prefixes;
 mod rows_read;
 mod time_zones;
