@@ -21,9 +21,12 @@ impl Cursor<'_> {
     /// Parses a window definition with its parentheses.
     pub(super) fn window_spec(&mut self) -> Result<WindowSpec> {
         self.in_parens(|cursor| {
+            // Version 0.1 did not reserve these words here.
+            let is_name =
+                cursor.at_name() || cursor.at_any_word(&["LATERAL", "ANALYZE", "ANALYSE"]);
             let has_base =
-                cursor.at_name() && !cursor.at_any_word(&["PARTITION", "ROWS", "RANGE", "GROUPS"]);
-            let base = has_base.then(|| cursor.ident()).transpose()?;
+                is_name && !cursor.at_any_word(&["PARTITION", "ROWS", "RANGE", "GROUPS"]);
+            let base = has_base.then(|| cursor.any_ident()).transpose()?;
             let partition_by = match cursor.eat_words(&["PARTITION", "BY"]) {
                 true => cursor.comma_separated(Self::expr)?,
                 false => Vec::new(),
