@@ -17,6 +17,7 @@ use super::op::{BuildFn, NextBatch, Op, Operator};
 use super::probe::{pad_right, pass_limit_hint, probe};
 use super::setop::set_operation;
 use super::spilled_join::{SpilledJoin, table_memory};
+use super::streamed_lookup::StreamedLookup;
 
 /// The operator for hash, lookup and nested loop joins.
 pub(super) struct JoinOp<'p> {
@@ -28,6 +29,8 @@ pub(super) struct JoinOp<'p> {
     /// The join of the whole left side, or in a lookup join of its current batch, if the right rows
     /// did not fit.
     spilled: Option<Box<SpilledJoin<'p>>>,
+    /// The lookup of the current batch, if that is a single row under a LIMIT.
+    streamed: Option<Box<StreamedLookup<'p>>>,
     /// Set for a lookup join, which reads only the right rows that match each left batch.
     lookup: Option<Lookup<'p>>,
     /// The alternatives to the sides, until the join has read one side.
@@ -103,6 +106,7 @@ impl<'p> JoinOp<'p> {
             looked_up: 0,
             keys_read: 0,
             spilled: None,
+            streamed: None,
             pending: Vec::new().into_iter(),
             left_done: false,
             is_left_narrowed: false,
@@ -256,12 +260,10 @@ impl<'p> JoinOp<'p> {
 
     /// Returns the next left rows of a hash join.
     async fn next_left(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let Some((slot, keys)) = self.left_keys.clone() else { return self.left.next(ctx).await };
-        let slots = insert_key_slot(ctx, slot, keys);
-        let rows = self.left.next(ctx).await;
-        ctx.slots.remove(slot);
-        ctx.slots.truncate(slots);
-        rows
+        match self.left_keys.clone() {
+            Some(keys) => next_with_keys(ctx, &mut self.left, keys).await,
+            None => self.left.next(ctx).await,
+        }
     }
 
     /// Restricts the virtual tables on the left side to the keys in the hash table.
@@ -361,6 +363,18 @@ impl<'p> JoinOp<'p> {
         let right =
             if let Some(Lookup::Slot(plan, ..)) = self.lookup { plan } else { &self.join.right };
         (self.right, self.pending) = ((self.build)(right), rows.into_iter());
+        if let Some(Lookup::Slot(_, slot, keys)) = self.lookup
+            && ctx.rows_wanted < usize::MAX
+            && !self.join.kind.tests_existence()
+            && self.pending.len() == 1
+            && let Some(key) = matches.pop()
+            && let Some(left) = self.pending.next()
+        {
+            let (slot, right) = ((slot, Arc::new(key_set([&key], keys))), (self.build)(right));
+            self.streamed = Some(Box::new(StreamedLookup::new(left, key, right, slot)));
+            self.keys_read += 1;
+            return Ok(());
+        }
         let (slots, mut key_slot) = (ctx.slots.len(), None);
         match (&self.lookup, &mut self.right) {
             (Some(Lookup::Slot(_, slot, keys)), _) => {
@@ -399,6 +413,11 @@ impl<'p> JoinOp<'p> {
 impl Operator for JoinOp<'_> {
     fn next<'a>(&'a mut self, ctx: &'a mut ExecCtx<'_>) -> NextBatch<'a> {
         Box::pin(async move {
+            if let Some(streamed) = self.streamed.take() {
+                let (rows, rest) = Box::pin(streamed.next(ctx, (self.join, self.build))).await?;
+                self.streamed = rest;
+                return Ok(Some(rows));
+            }
             self.fall_back(ctx).await?;
             let has_choice = self.join.stops_at_matches || !self.alternatives.is_empty();
             if std::mem::take(&mut self.may_read_left_first) && has_choice && self.lookup.is_none()
@@ -423,7 +442,9 @@ impl Operator for JoinOp<'_> {
                 }
                 return Ok(Some(rows.unwrap_or_default()));
             }
-            let Some(built) = &self.built else { return Ok(None) };
+            let Some(built) = &self.built else {
+                return Ok(self.streamed.as_ref().map(|_| Vec::new()));
+            };
             if !is_lookup && !self.left_done && self.pending.len() == 0 {
                 let needs_left = !built.rows.is_empty() || self.join.kind.keeps_left();
                 match if needs_left { self.next_left(ctx).await? } else { None } {
@@ -496,6 +517,19 @@ fn insert_key_slot(ctx: &mut ExecCtx<'_>, slot: usize, keys: Arc<SlotRows>) -> u
     ctx.slots.resize_with(slots.max(slot), || SlotValue::Value(Datum::Null));
     ctx.slots.insert(slot, SlotValue::Rows(keys));
     slots
+}
+
+/// Pulls the next rows of a lookup, which reads its keys from a slot.
+pub(super) async fn next_with_keys(
+    ctx: &mut ExecCtx<'_>,
+    op: &mut Op<'_>,
+    (slot, keys): (usize, Arc<SlotRows>),
+) -> Result<Option<Vec<Row>>> {
+    let slots = insert_key_slot(ctx, slot, keys);
+    let rows = op.next(ctx).await;
+    ctx.slots.remove(slot);
+    ctx.slots.truncate(slots);
+    rows
 }
 
 /// Returns the column of a join key, if its values can narrow a virtual table in `side`.

@@ -40,6 +40,7 @@ mod spill;
 mod spilled_join;
 mod srf;
 mod staged_writes;
+mod streamed_lookup;
 mod streaming;
 mod txn;
 mod virtual_table;

@@ -131,3 +131,25 @@ fn a_queue_is_polled_through_the_index_that_skips_its_finished_rows() {
         }
     }
 }
+
+#[test]
+fn a_lookup_for_one_large_parent_ends_at_the_limit() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p SELECT generate_series(0, 100);
+         CREATE TABLE c (id int PRIMARY KEY, p int, v int, INDEX (p));
+         INSERT INTO c SELECT n, CASE WHEN n <= 2000 THEN 1 ELSE 2 + n % 99 END, n
+             FROM generate_series(1, 2500) n; ANALYZE",
+    ));
+    for (from, expected) in [
+        ("p JOIN c ON c.p = p.id AND v > 2 WHERE p.id > 0", "3, 4, 5"),
+        ("p LEFT JOIN c ON c.p = p.id AND v > p.id WHERE p.id > 0", "2, 3, 4"),
+    ] {
+        let query = format!("SELECT v FROM {from} ORDER BY p.id LIMIT 3");
+        assert_eq!(block_on(rows(&mut session, &query)).join(", "), expected, "{query}");
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        assert!(total(&plan, "rows read") <= 100, "{plan:#?}");
+    }
+}
