@@ -6,7 +6,8 @@ use crdb_value::{Result, Row, RowMap};
 
 use super::ExecCtx;
 use super::blocking::BlockingOp;
-use super::join::{keys, prepend};
+use super::join::prepend;
+use super::join_keys::keys;
 use super::op::{BuildFn, Op};
 use super::probe::join_rows;
 

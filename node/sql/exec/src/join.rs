@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crdb_sql_expr::{EvalCtx, Expr, SlotRows, SlotValue, row_memory};
+use crdb_sql_expr::{Expr, SlotRows, row_memory};
 use crdb_sql_plan::physical::{Join, JoinStrategy, KeyLookup, LookupFallback, Plan, Scan, SetKind};
 use crdb_sql_runtime::context::KeyValues;
 use crdb_sql_runtime::memory::HeldBytes;
@@ -13,6 +13,7 @@ use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::blocking::BlockingOp;
 use super::first_matches::keep_first_matches;
+use super::join_keys::{insert_key_slot, key_set, keys, next_with_keys};
 use super::op::{BuildFn, NextBatch, Op, Operator};
 use super::probe::{pad_right, pass_limit_hint, probe};
 use super::setop::set_operation;
@@ -501,37 +502,6 @@ pub(super) fn prepend(rows: Vec<Row>, op: &mut Op<'_>) {
     *op = set_operation(SetKind::Union, true, Op::new(BlockingOp::Rows(rows.into_iter())), rest);
 }
 
-/// Returns the distinct values of the join keys with these indexes.
-fn key_set<'k>(rows: impl IntoIterator<Item = &'k Row>, keys: &[usize]) -> SlotRows {
-    let mut set = SlotRows::default();
-    for row in rows {
-        set.push(super::apply::outer_row(row, keys));
-    }
-    set
-}
-
-/// Puts the keys of a lookup into their slot, and returns the number of slots before. It follows
-/// those of the subqueries and of the lookups that this one is part of.
-fn insert_key_slot(ctx: &mut ExecCtx<'_>, slot: usize, keys: Arc<SlotRows>) -> usize {
-    let slots = ctx.slots.len();
-    ctx.slots.resize_with(slots.max(slot), || SlotValue::Value(Datum::Null));
-    ctx.slots.insert(slot, SlotValue::Rows(keys));
-    slots
-}
-
-/// Pulls the next rows of a lookup, which reads its keys from a slot.
-pub(super) async fn next_with_keys(
-    ctx: &mut ExecCtx<'_>,
-    op: &mut Op<'_>,
-    (slot, keys): (usize, Arc<SlotRows>),
-) -> Result<Option<Vec<Row>>> {
-    let slots = insert_key_slot(ctx, slot, keys);
-    let rows = op.next(ctx).await;
-    ctx.slots.remove(slot);
-    ctx.slots.truncate(slots);
-    rows
-}
-
 /// Returns the column of a join key, if its values can narrow a virtual table in `side`.
 fn virtual_key(side: &Plan, key: &Expr) -> Option<usize> {
     key.key_column().filter(|column| side.is_virtual_key(*column))
@@ -540,23 +510,6 @@ fn virtual_key(side: &Plan, key: &Expr) -> Option<usize> {
 /// Returns the scan if `op` is a full table scan that has not started.
 fn as_full_scan<'p>(op: &Op<'p>) -> Option<&'p Scan> {
     if let Op::Scan(op) = op { op.as_full_scan() } else { None }
-}
-
-/// Evaluates the join keys of a row. Returns `None` if any is NULL.
-pub(super) fn keys<'e>(
-    eval: &EvalCtx<'_>,
-    exprs: impl Iterator<Item = &'e Expr>,
-    row: &[Datum],
-) -> Result<Option<Row>> {
-    let mut out = Vec::new();
-    for e in exprs {
-        let value = e.eval(eval, row)?;
-        if value.is_null() {
-            return Ok(None);
-        }
-        out.push(value);
-    }
-    Ok(Some(out))
 }
 
 /// Returns the next right rows that have no match, if the join keeps them.

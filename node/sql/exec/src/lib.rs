@@ -22,6 +22,7 @@ mod group;
 mod hash_aggregate;
 mod hash_filter;
 mod join;
+mod join_keys;
 mod limit_fallback;
 mod merge;
 mod nested;

@@ -8,7 +8,7 @@ use crdb_value::{Result, Row};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::join::{keys, next_with_keys};
+use super::join_keys::{keys, next_with_keys};
 use super::op::{BuildFn, Op};
 use super::probe::{join_rows, pad_left};
 
