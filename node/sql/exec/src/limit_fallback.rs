@@ -139,7 +139,7 @@ impl Operator for FallbackOp<'_> {
             if let Some(fallback) = self.fallback.take() {
                 let rows = match &fallback.kind {
                     FallbackKind::AllMatches(probe) => {
-                        self.try_first_plan(ctx, fallback.after, probe.as_ref()).await?
+                        self.try_first_plan(ctx, fallback.after, probe.as_deref()).await?
                     }
                     FallbackKind::OrderedScan { head_start } => {
                         Some(self.take_turns(ctx, fallback, *head_start).await?)

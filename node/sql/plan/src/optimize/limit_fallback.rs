@@ -109,7 +109,7 @@ impl Optimizer<'_> {
         };
         let probe = probe(first, &whole, early).filter(|_| after / PROBE_MARGIN > early);
         let is_useful = after < usize::MAX || probe.is_some();
-        Ok(is_useful.then_some((whole, after, FallbackKind::AllMatches(probe))))
+        Ok(is_useful.then_some((whole, after, FallbackKind::AllMatches(probe.map(Box::new)))))
     }
 
     /// Plans a scan in the wanted order, if the `first` plan sorts a small part of a table.

@@ -139,7 +139,7 @@ pub struct LimitFallback {
 #[derive(Clone, Debug)]
 pub enum FallbackKind {
     /// It finds all matches, and replaces a scan that does not stop early.
-    AllMatches(Option<LimitProbe>),
+    AllMatches(Option<Box<LimitProbe>>),
     /// It scans in the wanted order, and takes turns with a sort that has too many matches. With a
     /// `head_start` it runs first, for that many rows.
     OrderedScan { head_start: Option<usize> },

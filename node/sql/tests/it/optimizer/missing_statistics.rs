@@ -27,7 +27,7 @@ fn rows_read(session: &mut Session, query: &str) -> u64 {
 
 /// Runs the automatic refresh, and returns whether it has stored any statistics.
 fn refresh(cluster: &Cluster) -> bool {
-    let node = &cluster.nodes[0];
+    let node = cluster.nodes.first().unwrap();
     let before = node.runtime.catalog().version();
     block_on(node.schema.refresh_statistics()).unwrap();
     node.runtime.catalog().version() > before
