@@ -188,8 +188,7 @@ impl Search<'_, '_, '_> {
             let mut others = self.starts.iter().filter(is_pipeline);
             others.any(|it| 1 << it.input == inputs && it.sorted >= start.sorted)
         };
-        let keys = self.graph.conditions.iter().filter(|it| it.owner.is_none());
-        let unmatched = keys
+        let unmatched = (self.graph.conditions.iter())
             .filter_map(|it| it.key_for(start.input))
             .filter(|key| [key.left.0, key.right.0].contains(&&first.expr))
             .filter(|key| may_drive(key.left.1.inputs))
@@ -216,7 +215,6 @@ impl Search<'_, '_, '_> {
             && has_many
             && !join.is_lateral
             && !(join.is_decorrelated && input.node.may_be_endless())
-            && is_whole
             && self.optimizer.may_explore();
         // A subquery that may fail must not run unless there is an outer row.
         let is_safe = |keys: &[Expr]| cannot_fail(input.node) && !keys.iter().any(may_fail);
@@ -225,18 +223,22 @@ impl Search<'_, '_, '_> {
         };
         let needed = columns_of(&keys);
         let distinct = input.node.clone().then(Op::Distinct(keys));
-        self.optimizer.plan(&distinct, Goal::all(&needed)).map(Some)
+        self.optimizer.plan(&distinct, Goal { needed: &needed, ..goal }).map(Some)
     }
 
     fn pipeline_start(&mut self, at: usize) -> Result<Option<Start>> {
         let is_own = |e: &&Expr| self.graph.inputs_of(columns_of([*e])) == 1 << at;
+        // The keys of a semi join form no class, because its columns end with it.
+        let matched = |e: &Expr| {
+            let own = self.graph.conditions.iter().filter(|it| it.owner == Some(at));
+            own.filter_map(|it| it.key_for(at)).find(|it| it.left.0 == e).map(|it| it.right.0)
+        };
         let own_key = |key: &SortKey| {
             let equal =
                 self.graph.classes.iter().filter(|it| it.contains(&&key.expr)).flatten().copied();
-            Some(SortKey {
-                expr: [&key.expr].into_iter().chain(equal).find(is_own)?.clone(),
-                ..*key
-            })
+            let mut equal = [&key.expr].into_iter().chain(equal);
+            let own = equal.find_map(|e| Some(e).filter(is_own).or_else(|| matched(e)))?;
+            Some(SortKey { expr: own.clone(), ..*key })
         };
         let keys = self.goal.with_keys(|key| !may_fail(key)).order;
         let order: Vec<SortKey> = keys.iter().map_while(own_key).collect();

@@ -53,6 +53,8 @@ const QUERIES: &[(u64, &str)] = &[
         "SELECT * FROM customers c JOIN orders o ON c.id = o.customer
           JOIN items i ON i.order_id = o.id ORDER BY c.id DESC LIMIT 10",
     ),
+    (20, "SELECT * FROM items WHERE id IN (SELECT id FROM products) ORDER BY id DESC LIMIT 10"),
+    (2, "SELECT max(id) FROM items WHERE id IN (SELECT order_id FROM payments)"),
     (10, "SELECT id FROM orders ORDER BY shipped LIMIT 10"),
     (
         20,
