@@ -339,6 +339,7 @@ impl Search<'_, '_, '_> {
             let cost = match source {
                 MatchSource::Batch(_) => {
                     each.batched(read.min(keys.map(|it| it.left.1.distinct).product()))
+                        + Cost::work(pairs.min(read * planned.rows) * ROW)
                 }
                 MatchSource::Row(_) => each.repeated(read),
             };
