@@ -382,7 +382,7 @@ impl Optimizer<'_> {
         };
         let order: Vec<SortKey> =
             goal.order.iter().filter(|_| self.settings.is_enabled).map_while(bound).collect();
-        let candidates = Selection {
+        let mut candidates = Selection {
             optimizer: self,
             base: &base,
             conditions: &conditions,
@@ -390,6 +390,11 @@ impl Optimizer<'_> {
             unions: 0,
         }
         .candidates();
+        // A subquery may return no key, whatever its estimate. Looking up even all rows reads only
+        // twice as much as a full scan.
+        if goal.fraction >= 1.0 && candidates.iter().any(|it| self.looks_up_subquery(it)) {
+            candidates.retain(|it| !it.scan.is_full());
+        }
         let is_looked_up = conditions.iter().any(
             |it| matches!(it, Expr::InSlot { slot, .. } if *slot >= self.estimator.first_key_slot),
         );
@@ -435,6 +440,12 @@ impl Optimizer<'_> {
             cost,
         };
         Ok(if is_empty { without_rows(planned) } else { planned })
+    }
+
+    /// Whether a candidate has one span for each row of an uncorrelated subquery.
+    fn looks_up_subquery(&self, Candidate { scan, spans, .. }: &Candidate) -> bool {
+        scan.constraint.slot().is_some_and(|slot| slot < self.estimator.first_key_slot)
+            && *spans <= float(scan.points)
     }
 
     /// Returns a scan of the whole table with its needed columns, and its conditions by positions.

@@ -249,6 +249,10 @@ const QUERIES: &[(u64, &str)] = &[
     (10, "SELECT * FROM orders WHERE (day, id) > (timestamp '2025-06-18 12:00', 5)"),
     (0, "SELECT min(id), max(id) FROM orders WHERE total = 1 AND 2 = total"),
     (0, "SELECT EXISTS (SELECT FROM orders WHERE status = 'done' AND status = 'open')"),
+    (
+        500,
+        "DELETE FROM items WHERE product IN (SELECT id FROM products WHERE name NOT ILIKE 'p%')",
+    ),
     (11, "SELECT * FROM orders WHERE day > date '2020-01-01' + 1991 - interval '3 days'"),
     (
         16,
