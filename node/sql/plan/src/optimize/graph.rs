@@ -385,18 +385,39 @@ impl<'n> Graph<'n> {
     /// Returns the inputs that would form a cross product with the `joined` ones, while a condition
     /// connects another. Such a plan is quadratic if two estimates are too low.
     pub(super) fn needless_products(&self, first: usize, joined: Inputs) -> Inputs {
-        let inputs = || self.inputs.iter().enumerate();
-        if inputs().all(|(at, it)| joined & 1 << at == 0 || it.is_single) {
+        if self.is_single_row(joined) {
             return 0;
         }
         let (mut products, mut is_connected) = (0, false);
-        for (at, input) in inputs().filter(|(at, it)| joined & 1 << at == 0 && it.join.is_none()) {
+        for (at, input) in self
+            .inputs
+            .iter()
+            .enumerate()
+            .filter(|(at, it)| joined & 1 << at == 0 && it.join.is_none())
+        {
             match self.step(first, joined, at).on.is_empty() {
                 true => products |= Inputs::from(!input.is_single) << at,
                 false => is_connected |= input.requires & !joined == 0,
             }
         }
         if is_connected { products } else { 0 }
+    }
+
+    /// Counts the steps of a join order that pair several rows with several, without a condition.
+    pub(super) fn cross_products(&self, first: usize, rest: impl Iterator<Item = usize>) -> usize {
+        let (mut joined, mut products) = (1 << first, 0);
+        for next in rest {
+            let is_product = self.inputs.get(next).is_some_and(|it| it.join.is_none())
+                && !self.is_single_row(1 << next)
+                && !self.is_single_row(joined)
+                && self.step(first, joined, next).on.is_empty();
+            (joined, products) = (joined | 1 << next, products + usize::from(is_product));
+        }
+        products
+    }
+
+    fn is_single_row(&self, inputs: Inputs) -> bool {
+        self.inputs.iter().enumerate().all(|(at, it)| inputs & 1 << at == 0 || it.is_single)
     }
 
     pub(super) fn listed<'g>(

@@ -153,8 +153,16 @@ impl Search<'_, '_, '_> {
                 + if self.optimizer.expects_clusters { self.clustering_cost(path) } else { 0.0 }
                 + self.unmatched_cost(path)
         };
-        let best = paths.into_iter().flatten().min_by(|a, b| total(a).total_cmp(&total(b)));
+        // A pipeline that forms a needless cross product is quadratic if its matches come late.
+        let rank = |path: Path| (self.cross_products(&path), total(&path), path);
+        let ranked = paths.into_iter().flatten().map(rank);
+        let best = ranked.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1))).map(|it| it.2);
         best.ok_or_else(|| SqlError::internal("the inputs of a join have no valid order"))
+    }
+
+    fn cross_products(&self, path: &Path) -> usize {
+        let first = self.starts.get(path.start).map_or(0, |it| it.input);
+        self.graph.cross_products(first, path.steps.iter().map(|(next, ..)| *next))
     }
 
     /// Returns the expected cost of the rows that a pipeline reads before its first match. If it

@@ -153,3 +153,25 @@ fn a_lookup_for_one_large_parent_ends_at_the_limit() {
         assert!(total(&plan, "rows read") <= 100, "{plan:#?}");
     }
 }
+
+#[test]
+fn an_order_under_a_limit_is_not_worth_a_cross_product() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE a (id int PRIMARY KEY, b int, c int, INDEX (b), INDEX (c));
+         INSERT INTO a SELECT n, n / 10, n FROM generate_series(1, 2500) n;
+         CREATE TABLE l (id int PRIMARY KEY, a int, b int);
+         INSERT INTO l SELECT n, n, n + 200 FROM generate_series(1, 60) n; ANALYZE",
+    ));
+    let query = "EXPLAIN SELECT y.id FROM a
+        JOIN LATERAL (SELECT * FROM l WHERE l.a = a.id ORDER BY id DESC LIMIT 1) x ON true
+        JOIN a y ON y.b = x.b ORDER BY y.c LIMIT 1";
+    let plan = block_on(rows(&mut session, query)).join("\n");
+    assert!(!plan.contains("cross join"), "{plan}");
+
+    let query = "EXPLAIN ANALYZE SELECT * FROM a, l ORDER BY a.id LIMIT 1";
+    let plan = block_on(rows(&mut session, query));
+    assert!(plan.concat().contains("cross join") && total(&plan, "rows read") < 100, "{plan:#?}");
+}
