@@ -12,7 +12,7 @@ use crdb_value::{Category, Datum, SqlType, TypeSpec};
 
 use super::cost::float;
 use crate::logical::ColumnId;
-use crate::logical::scalar::{reads, rename};
+use crate::logical::scalar::{columns_of, reads, rename};
 use crate::physical::{Padding, Scan, pattern_operands, required_prefix};
 
 /// The assumed rows of a table without statistics, and of a source that is not a table.
@@ -193,6 +193,13 @@ struct Interval<'e> {
     high: f64,
 }
 
+/// Returns the rows of the largest table that a condition reads. A scan may test them all, even if
+/// a LIMIT makes it look cheap.
+fn rows_tested(condition: &Expr, columns: Columns<'_, '_>) -> f64 {
+    let tables = columns_of([condition]).into_iter().filter_map(|id| columns(id)?.table_rows);
+    tables.fold(0.0, f64::max)
+}
+
 fn has_parameter(e: &Expr) -> bool {
     e.any(&mut |it| matches!(it, Expr::Param(_)))
 }
@@ -216,7 +223,7 @@ impl<'a> Estimator<'a> {
     }
 
     /// Records a CASE or a COALESCE in a condition that the values of parameters would remove.
-    fn note_optional_filter(&self, condition: &Expr) {
+    fn note_optional_filter(&self, condition: &Expr, columns: Columns<'_, '_>) {
         let operands = match condition {
             Expr::Compare(_, a, b) => [&**a, b],
             _ => [condition; 2],
@@ -229,7 +236,7 @@ impl<'a> Estimator<'a> {
             }
             .filter(|it| it.is_row_independent() && !e.is_row_independent())
         });
-        deciding.for_each(|it| self.note_guess(it, 0.0));
+        deciding.for_each(|it| self.note_guess(it, rows_tested(condition, columns)));
     }
 
     pub(super) fn rows_of_slot(&self, slot: usize) -> f64 {
@@ -354,17 +361,16 @@ impl<'a> Estimator<'a> {
         if let Some((text, pattern)) = pattern_operands(condition) {
             self.note_guess(pattern, estimate_of(text, columns).table_rows.unwrap_or(0.0));
         }
-        self.note_optional_filter(condition);
+        self.note_optional_filter(condition, columns);
         match condition {
             Expr::Const(value) => f64::from(u8::from(*value == Datum::Bool(true))),
             Expr::And(..) => of(condition),
             Expr::Or(..) => {
                 // A branch such as `$1 IS NULL` disappears once its value is known.
                 let branches = condition.or_operands();
-                branches
-                    .iter()
-                    .filter(|it| it.is_row_independent())
-                    .for_each(|it| self.note_guess(it, 0.0));
+                for optional in branches.iter().filter(|it| it.is_row_independent()) {
+                    self.note_guess(optional, rows_tested(condition, columns));
+                }
                 1.0 - branches.into_iter().map(|it| 1.0 - of(it)).product::<f64>()
             }
             Expr::Column(id) if columns(*id).is_some_and(|it| it.spec.is_some()) => {

@@ -292,6 +292,8 @@ fn queries_read_few_more_rows_than_they_need() {
         ("SELECT id FROM orders WHERE starts_with(status, $1) LIMIT 5", "op"),
         ("SELECT * FROM orders WHERE CASE WHEN $1::int > 0 THEN customer = $1 ELSE true END", "7"),
         ("SELECT * FROM orders WHERE id = CASE WHEN $1::int = 0 THEN id ELSE $1 END", "7"),
+        ("SELECT * FROM orders WHERE id = coalesce($1::int, id) LIMIT 1", "1900"),
+        ("SELECT * FROM orders WHERE $1::int IS NULL OR customer = $1 ORDER BY id LIMIT 5", "7"),
         ("SELECT * FROM orders WHERE id = coalesce($1::int, id)", "7"),
         (
             "SELECT * FROM (SELECT row_number() OVER (ORDER BY id) n FROM orders) s WHERE n <= $1",
