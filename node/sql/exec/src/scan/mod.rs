@@ -268,7 +268,10 @@ impl<'p> ScanOp<'p> {
     async fn start(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let mut spans = match (self.narrowed.take(), &self.scan.access) {
             _ if self.scan.is_ruled_out(&ctx.eval()) => Vec::new(),
-            (Some(spans), _) => spans,
+            (Some(spans), _) => {
+                ctx.profile.iter_mut().for_each(|it| it.add_narrowed(self.scan));
+                spans
+            }
             (None, Access::Union(branches)) => {
                 Box::pin(union_spans(ctx, self.scan, branches)).await?
             }

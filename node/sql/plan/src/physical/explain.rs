@@ -412,6 +412,9 @@ impl<'a> Explainer<'a> {
         let spans = match scan.limit {
             _ if scan.needs_one_row_per_span => "first row for each of the join keys".to_owned(),
             _ if self.is_lookup(scan) => "lookups by the join keys".to_owned(),
+            _ if self.profile.is_some_and(|(it, _)| it.narrowed.contains(&scan.address())) => {
+                "narrowed to the join keys".to_owned()
+            }
             Some(_) if scan.constraint.is_full() => "LIMITED SCAN".to_owned(),
             _ => scan.constraint.describe(scan.key_space()),
         };

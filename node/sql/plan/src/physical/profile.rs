@@ -1,6 +1,6 @@
 //! The work that the operators of a statement have done, for EXPLAIN ANALYZE.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use super::query::Plan;
 use super::scan::Scan;
@@ -29,6 +29,8 @@ pub struct Profile {
     pub(super) rows: HashMap<usize, u64>,
     pub(super) work: HashMap<usize, Work>,
     pub(super) total: Work,
+    /// The full scans that a join has restricted to its keys.
+    pub(super) narrowed: HashSet<usize>,
     /// The work of the innermost running operator.
     current: Work,
 }
@@ -37,6 +39,11 @@ impl Profile {
     /// Counts returned rows for the plan node at `address`.
     pub fn add_rows(&mut self, address: usize, rows: usize) {
         *self.rows.entry(address).or_default() += rows as u64;
+    }
+
+    /// Records that a join has restricted a full scan to its keys.
+    pub fn add_narrowed(&mut self, scan: &Scan) {
+        self.narrowed.insert(scan.address());
     }
 
     /// Counts work of the running operator.
