@@ -49,3 +49,5 @@ SELECT 1::NOSUCH
 SELECT ARRAY[ARRAY[1]]
 
 INSERT INTO pg_class VALUES (1)
+
+SELECT ('[1]'::jsonb)[date '2020-01-01']

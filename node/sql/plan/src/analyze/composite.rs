@@ -65,6 +65,12 @@ impl Analyzer<'_> {
             self.gate("a subscript of jsonb")?;
             // As a path, a string may stand for an array's index, and a number for an object's key.
             let at = self.expr(scope, at, clause)?;
+            if !(at.ty().is_int() || at.ty().is_string() || at.ty() == SqlType::Unknown) {
+                let message = format!("subscript type {} is not supported", at.ty());
+                return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message)
+                    .with_hint("Cast the subscript to an integer or to text.")
+                    .with_position(e.pos().0));
+            }
             let at = self.coerce(at, TypeSpec::plain(SqlType::Text), CastContext::Explicit)?;
             let path = self.array(vec![Typed::new(at, SqlType::Text)], e.pos())?;
             return self.operator(&ast::BinaryOp::JsonGetPath, array, path, e.pos());
