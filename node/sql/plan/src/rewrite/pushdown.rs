@@ -1,6 +1,7 @@
 //! The pushing of conditions towards the scans, also through equal columns.
 
 use crdb_sql_expr::Expr;
+use crdb_sql_expr::func::agg::AggKind;
 use crdb_value::stack::maybe_grow;
 
 use super::conditions::implied_for;
@@ -246,9 +247,16 @@ fn through(op: &Op, condition: &Expr) -> Option<Expr> {
     let passes = match op {
         Op::Compute(columns) => return substitute(condition, columns),
         Op::Aggregate(it) => {
-            let reads_aggregate = reads(condition, |id| it.aggs.iter().any(|(agg, _)| *agg == id));
+            // A column that the primary key determines is the same in all rows of a group.
+            let determined = it.aggs.iter().filter_map(|(id, call)| match call.args.as_slice() {
+                [e @ Expr::Column(_)] if call.kind == AggKind::AnyNotNull => Some((*id, e.clone())),
+                _ => None,
+            });
+            let keys = Vec::from_iter(it.groups.iter().cloned().chain(determined));
+            let below = substitute(condition, &keys)?;
+            let reads_aggregate = reads(&below, |id| it.aggs.iter().any(|(agg, _)| *agg == id));
             let passes = !it.groups.is_empty() && !reads_aggregate && respects_equality(condition);
-            return substitute(condition, &it.groups).filter(|_| passes);
+            return passes.then_some(below);
         }
         Op::Apply(_) | Op::ProjectSet(_) => {
             let defined = op.defined();

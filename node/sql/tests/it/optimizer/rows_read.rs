@@ -124,6 +124,11 @@ const QUERIES: &[(u64, &str)] = &[
         "SELECT * FROM orders o
           WHERE EXISTS (SELECT 1 FROM items i WHERE i.order_id = o.id AND i.product = 77)",
     ),
+    (
+        6,
+        "SELECT * FROM (SELECT c.id, email, count(o.id) FROM customers c
+          LEFT JOIN orders o ON o.customer = c.id GROUP BY c.id) v WHERE email = 'c77'",
+    ),
     (2400, "SELECT * FROM customers c WHERE EXISTS (SELECT 1 FROM orders o WHERE o.total = c.id)"),
     (
         5,
