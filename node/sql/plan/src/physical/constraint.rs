@@ -169,11 +169,7 @@ impl Constraint {
             *used = constraint.condition_use(is_exact);
         }
         // After a range, keys are not ordered by the next column, so the constraint ends there.
-        constraint.add_bounds(
-            key.get(constraint.parts.len()..).unwrap_or_default(),
-            conditions,
-            &mut uses,
-        );
+        constraint.add_bounds(&key, conditions, &mut uses);
         (constraint, uses)
     }
 
@@ -203,7 +199,26 @@ impl Constraint {
         if is_exact && self.slot().is_none() { ConditionUse::Covers } else { ConditionUse::Narrows }
     }
 
-    fn add_bounds(&mut self, key: &[KeyExpr], conditions: &[Expr], uses: &mut [ConditionUse]) {
+    /// Returns the bounds from a row comparison that begins with fixed columns at their values, as
+    /// in `a = 1 AND (a, b) > (1, 2)`.
+    fn bounds_after_equal(&self, condition: &Expr, key: &[KeyExpr]) -> Vec<Bound> {
+        let (mut fixed, mut bounds) = (Vec::new(), Vec::new());
+        for (at, part) in self.parts.iter().enumerate().rev() {
+            let (Values::Equal(value), Padding::Exact) = (&part.values, part.padding) else {
+                break;
+            };
+            fixed.insert(0, value.clone());
+            let found = Bound::of_or(condition, &[], key.get(at..).unwrap_or_default());
+            bounds.extend(found.into_iter().filter_map(|bound| {
+                let rest = bound.values.strip_prefix(fixed.as_slice()).filter(|it| !it.is_empty());
+                Some(Bound { values: rest?.to_vec(), ..bound })
+            }));
+        }
+        bounds
+    }
+
+    fn add_bounds(&mut self, whole: &[KeyExpr], conditions: &[Expr], uses: &mut [ConditionUse]) {
+        let key = whole.get(self.parts.len()..).unwrap_or_default();
         let Some(first) = key.first() else { return };
         let (is_null, mut nullable_bounds) = (Expr::IsNull(Box::new(first.0.clone()), false), 0);
         for (condition, used) in conditions.iter().zip(uses) {
@@ -224,7 +239,10 @@ impl Constraint {
                     self.bounds.extend(others.iter().flat_map(|it| Bound::of_or(it, &[], key)));
                     nullable_bounds += self.bounds.len() - known;
                 }
-                Expr::Or(..) => self.bounds.extend(Bound::of_or(condition, conditions, key)),
+                Expr::Or(..) => {
+                    self.bounds.extend(Bound::of_or(condition, conditions, key));
+                    self.bounds.extend(self.bounds_after_equal(condition, whole));
+                }
                 _ => self.bounds.extend(Bound::implied(condition, first)),
             }
             if self.bounds.len() > known {

@@ -73,6 +73,11 @@ const QUERIES: &[(u64, &str)] = &[
         11,
         "SELECT * FROM (SELECT dense_rank() OVER (ORDER BY customer) n FROM orders) s WHERE n < 3",
     ),
+    (
+        1,
+        "SELECT id FROM items WHERE product = 7 AND (product, id) > (7, 3007)
+          ORDER BY product, id LIMIT 3",
+    ),
     (3, "SELECT * FROM orders a JOIN orders b ON b.day = a.created WHERE a.id = 48"),
     (500, "SELECT i.id FROM products p JOIN items i ON i.product = p.id AND name NOT ILIKE 'p%'"),
     (11, "SELECT id FROM customers WHERE email ~ '^c37'"),
