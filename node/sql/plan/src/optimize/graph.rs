@@ -416,7 +416,7 @@ impl<'n> Graph<'n> {
         products
     }
 
-    fn is_single_row(&self, inputs: Inputs) -> bool {
+    pub(super) fn is_single_row(&self, inputs: Inputs) -> bool {
         self.inputs.iter().enumerate().all(|(at, it)| inputs & 1 << at == 0 || it.is_single)
     }
 

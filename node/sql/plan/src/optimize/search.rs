@@ -519,8 +519,11 @@ impl Search<'_, '_, '_> {
         // the only plan that is not quadratic.
         let unmatched = (stops && has_keys).then(|| plan(false)).transpose()?;
         let has_index = unmatched.is_none_or(|it| self.if_narrower(at, it).is_some());
+        let planned = planned.filter(|_| has_index);
+        // The range for a single row is like one with constant bounds, and needs no margin.
+        let has_one_range = !stops && self.graph.is_single_row(self.graph.inputs_of(row.clone()));
         let planned =
-            if is_lateral { planned } else { self.if_narrower(at, planned.filter(|_| has_index)) };
+            if is_lateral || has_one_range { planned } else { self.if_narrower(at, planned) };
         Ok(Variant { input: at, conditions, source: MatchSource::Row(row), planned })
     }
 }

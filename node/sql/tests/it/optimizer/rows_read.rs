@@ -88,6 +88,7 @@ const QUERIES: &[(u64, &str)] = &[
           ORDER BY customer, created LIMIT 10",
     ),
     (11, "SELECT id FROM customers WHERE email SIMILAR TO 'c37[0-9]'"),
+    (10, "SELECT b.* FROM orders a JOIN orders b ON b.created > a.created WHERE a.id = 1990"),
     (11, "SELECT id FROM customers WHERE starts_with(email, 'c37')"),
     (
         12,
