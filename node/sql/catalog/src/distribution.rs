@@ -83,6 +83,13 @@ impl Distribution {
         found.map_or_else(|| self.rare_share(distinct), |(_, count)| self.share(*count))
     }
 
+    /// Returns the frequent values that have more than a share each.
+    pub fn values_above(&self, share: f64) -> FrequentValues {
+        let all = self.frequent.iter().zip(&self.counts);
+        let above = all.filter(|(_, count)| self.share(**count) > share);
+        FrequentValues(above.map(|(it, _)| *it).collect())
+    }
+
     /// Returns the share of the texts with a prefix, or 0 if it is not known to be frequent.
     pub fn prefix_share(&self, prefix: &str) -> f64 {
         self.share(self.prefixes.as_ref().map_or(0, |it| it.count(prefix.as_bytes())))
@@ -115,6 +122,21 @@ impl Distribution {
                     / buckets as f64
             }
         })
+    }
+}
+
+/// Some frequent values of a column, by their fingerprints.
+#[derive(Clone, Debug)]
+pub struct FrequentValues(Vec<u32>);
+
+impl FrequentValues {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether a value of the column's type is among them, but for a collision.
+    pub fn contains(&self, value: &Datum) -> bool {
+        self.0.contains(&fingerprint(value))
     }
 }
 

@@ -13,7 +13,7 @@ use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::blocking::BlockingOp;
 use super::first_matches::keep_first_matches;
-use super::join_keys::{insert_key_slot, key_set, keys, next_with_keys};
+use super::join_keys::{has_skewed_key, insert_key_slot, key_set, keys, next_with_keys};
 use super::op::{BuildFn, NextBatch, Op, Operator};
 use super::probe::{pad_right, pass_limit_hint, probe};
 use super::setop::set_operation;
@@ -217,7 +217,9 @@ impl<'p> JoinOp<'p> {
     /// Replaces the left side with lookups of the keys in the hash table, if those are few.
     fn look_up_left(&mut self, table: &RowMap<Vec<usize>>) {
         let mut alternatives = std::mem::take(&mut self.alternatives).iter();
-        if let Some(it) = alternatives.find(|it| it.is_left && table.len() <= it.keys_max) {
+        if let Some(it) = alternatives.find(|it| it.is_left && table.len() <= it.keys_max)
+            && !it.skewed.as_ref().is_some_and(|it| table.keys().any(|key| it.contains(key)))
+        {
             self.left = (self.build)(&it.input);
             self.left_keys = Some((it.slot, Arc::new(key_set(table.keys(), &it.keys))));
         }
@@ -249,8 +251,11 @@ impl<'p> JoinOp<'p> {
         let tested = self.join.stops_at_matches.then_some(ctx.limits.first_match_rows);
         let Some(most) = tested.max(lookup.map(|it| it.keys_max)) else { return Ok(()) };
         let Some(rows) = self.few_left_rows(ctx, most).await? else { return Ok(()) };
-        match lookup.filter(|it| rows.len() <= it.keys_max) {
+        let skewed = lookup.and_then(|it| it.skewed.as_ref());
+        let is_skewed = has_skewed_key(ctx, self.join, &rows, skewed).await?;
+        match lookup.filter(|it| rows.len() <= it.keys_max && !is_skewed) {
             Some(it) => self.lookup = Some(Lookup::Slot(&it.input, it.slot, &it.keys)),
+            None if is_skewed => {}
             None => {
                 keep_first_matches(ctx, (self.join, self.build), &rows, &mut self.right).await?
             }
@@ -332,16 +337,28 @@ impl<'p> JoinOp<'p> {
         Ok(rows)
     }
 
-    /// Turns a lookup join into a hash join between two batches, if it has read too many keys.
+    /// Turns a lookup join into a hash join between two batches, if it has read too many keys or
+    /// the next batch has a skewed one.
     async fn fall_back(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let is_between = self.lookup.is_some() && self.pending.len() == 0 && self.spilled.is_none();
-        let fallback = self.join.fallback.as_ref().filter(|it| self.keys_read >= it.after);
-        let Some(fallback) = fallback.filter(|_| is_between && !self.left_done) else {
+        let Some(fallback) = self.join.fallback.as_ref().filter(|_| is_between && !self.left_done)
+        else {
             return Ok(());
         };
+        // Under a LIMIT, the first matches of a skewed key may be enough.
+        let skewed = fallback.skewed.as_ref().filter(|_| ctx.rows_wanted == usize::MAX);
+        let is_due = self.keys_read >= fallback.after;
+        if !is_due && skewed.is_none() {
+            return Ok(());
+        }
         // The whole right side is not worth reading for a left side that has ended.
         let mut unread = self.next_left_batch(ctx).await?;
+        let is_due = is_due || has_skewed_key(ctx, self.join, &unread, skewed).await?;
         unread.extend(&mut self.unread);
+        if !is_due {
+            self.unread = unread.into_iter();
+            return Ok(());
+        }
         self.left_done = unread.is_empty();
         prepend(unread, &mut self.left);
         (self.lookup, self.built, self.right) = (None, None, (self.build)(&fallback.right));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sql_expr::{EvalCtx, Expr, SlotRows, SlotValue};
+use crdb_sql_plan::physical::{Join, SkewedKeys};
 use crdb_value::{Datum, Result, Row};
 
 use super::ExecCtx;
@@ -23,6 +24,24 @@ pub(super) fn keys<'e>(
         out.push(value);
     }
     Ok(Some(out))
+}
+
+/// Whether any of a join's left rows has one of the `skewed` keys.
+pub(super) async fn has_skewed_key(
+    ctx: &mut ExecCtx<'_>,
+    join: &Join,
+    rows: &[Row],
+    skewed: Option<&SkewedKeys>,
+) -> Result<bool> {
+    let Some(skewed) = skewed else { return Ok(false) };
+    for row in rows {
+        ctx.yield_budget.spend().await?;
+        let key = keys(&ctx.eval(), join.keys.iter().map(|(it, _)| it), row)?;
+        if key.is_some_and(|it| skewed.contains(&it)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the distinct values of the join keys with these indexes.

@@ -168,6 +168,12 @@ impl Search<'_, '_, '_> {
                 None => parts.rest.push(&condition.expr),
             }
         }
+        if let (Some(fallback), Some(variant), Some(Some(whole))) =
+            (&mut parts.fallback, variant, self.whole.get(next))
+            && matches!(variant.source, MatchSource::Batch(_))
+        {
+            fallback.skewed = self.skewed_keys((variant, &looked_up), &parts.right, whole);
+        }
         let is_endless = input.node.may_be_endless();
         // A merge can neither stop at the match of its one key, nor look up its left side.
         let needs_hash = parts.kind.tests_existence() && (parts.left.rows <= 1.0 || is_endless)
@@ -226,7 +232,7 @@ impl Search<'_, '_, '_> {
         };
         let after = count(after).max(self.optimizer.settings.limits.lookup_join_keys_min);
         let whole = (node.has_statistics() && !node.has_locks()).then(|| whole.clone())?;
-        Some(HashFallback { after, right: whole.select(&lookup.layout).ok()?.plan })
+        Some(HashFallback { after, skewed: None, right: whole.select(&lookup.layout).ok()?.plan })
     }
 
     /// Binds the expressions of a join to positions. `written` is its logical form, if any.

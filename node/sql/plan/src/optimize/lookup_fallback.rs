@@ -3,13 +3,15 @@
 use crdb_sql_expr::SortKey;
 use crdb_value::Result;
 
-use super::cost::{BUFFER, count};
+use super::cardinality::column_of;
+use super::cost::{BUFFER, SEEK, count};
 use super::graph::Step;
 use super::order::{OrderKey, RowOrder};
 use super::planned::{Goal, Planned};
-use super::search::{MatchSource, Search, Start};
+use super::search::{MatchSource, Search, Start, Variant};
+use super::selectivity::estimate_of;
 use crate::logical::scalar::{columns_of, reads};
-use crate::physical::{JoinKind, LookupFallback};
+use crate::physical::{JoinKind, LookupFallback, SkewedKeys};
 
 /// The share of a side's cost that the lookups which replace it may have. It is below 1, because
 /// the keys may have more matches than the average.
@@ -35,21 +37,40 @@ impl Search<'_, '_, '_> {
         let usable = self.variants.iter().filter(|it| it.input == input).filter_map(|it| {
             let MatchSource::Batch(slot) = it.source else { return None };
             let keys = it.conditions.iter().map(|at| join_keys.iter().position(|key| *key == at));
-            Some((slot, keys.collect::<Option<Vec<_>>>()?, it.planned.as_ref()?))
+            Some((slot, keys.collect::<Option<Vec<_>>>()?, it.planned.as_ref()?, it))
         });
-        let (slot, keys, lookup) = usable.min_by(|a, b| a.2.cost.work.total_cmp(&b.2.cost.work))?;
+        let (slot, keys, lookup, variant) =
+            usable.min_by(|a, b| a.2.cost.work.total_cmp(&b.2.cost.work))?;
         let budget = LOOKUP_SHARE * whole.cost.total() - lookup.cost.latency;
         let keys_max = count(budget / (lookup.cost.work + lookup.rows * BUFFER))
             .min(self.optimizer.settings.limits.lookup_join_rows);
         if keys_max == 0 {
             return None;
         }
+        let skewed = self.skewed_keys((variant, &keys), lookup, whole);
         let lookup = lookup.clone().select(&whole.layout).ok()?;
         let needed = whole.layout.iter().copied().collect();
         // The order of a lookup holds only for one key.
         let lookup = Planned { order: RowOrder::default(), ..lookup };
         let sorted = self.optimizer.sorted(lookup, Goal { order, ..Goal::all(&needed) }).ok()?;
-        Some(LookupFallback { is_left: false, keys_max, slot, keys, input: sorted.plan })
+        Some(LookupFallback { is_left: false, keys_max, skewed, slot, keys, input: sorted.plan })
+    }
+
+    /// Returns the values for which `lookup`, the plan of a variant with these `keys` of the join,
+    /// costs far more than `whole`. Its estimate is for an average value.
+    pub(super) fn skewed_keys(
+        &self,
+        (variant, keys): (&Variant, &[usize]),
+        lookup: &Planned,
+        whole: &Planned,
+    ) -> Option<SkewedKeys> {
+        let input = self.graph.inputs.get(variant.input)?;
+        let ([condition], [key]) = (variant.conditions.as_slice(), keys) else { return None };
+        let column = self.graph.conditions.get(*condition)?.key_for(variant.input)?.right.0;
+        let times = whole.cost.total() / LOOKUP_SHARE / (lookup.cost.work - SEEK).max(1.0);
+        let values = estimate_of(column, &|id| column_of(input.node, id)).skewed_values(times)?;
+        // A test for existence may end at its first match.
+        (!input.kind().tests_existence()).then_some(SkewedKeys { key: *key, values })
     }
 
     /// Plans lookups into the first input for the step that joins a subquery. The search has none

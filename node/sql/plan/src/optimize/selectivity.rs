@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use crdb_sql_catalog::TableDesc;
-use crdb_sql_catalog::distribution::Distribution;
+use crdb_sql_catalog::distribution::{Distribution, FrequentValues};
 use crdb_sql_catalog::elements::ColumnStatistics;
 use crdb_sql_expr::{CmpOp, Env, EvalCtx, Expr};
 use crdb_value::stack::maybe_grow;
@@ -135,6 +135,12 @@ impl<'a> ColumnEstimate<'a> {
     /// Returns the estimate for a column that only resembles this one.
     pub(super) fn without_values(self) -> Self {
         Self { distribution: None, origin: Origin::Other, ..self }
+    }
+
+    /// Returns the values that have more than `times` the rows of an average one, if any.
+    pub(super) fn skewed_values(self, times: f64) -> Option<FrequentValues> {
+        let distribution = self.distribution.filter(|_| !matches!(self.origin, Origin::Other))?;
+        Some(distribution.values_above(times / self.distinct?)).filter(|it| !it.is_empty())
     }
 
     fn set_share(self) -> f64 {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crdb_sql_catalog::VirtualDesc;
 use crdb_sql_catalog::acl::{Mask, SELECT, UPDATE, USAGE};
+use crdb_sql_catalog::distribution::FrequentValues;
 use crdb_sql_expr::{AggCall, CmpOp, Expr, SortKey, SrfKind};
 use crdb_value::{Datum, SqlType};
 
@@ -107,6 +108,8 @@ pub struct HashFallback {
     /// The number of keys that are looked up, or of rows that an apply join reads, before it takes
     /// over.
     pub after: usize,
+    /// The keys for which it takes over at once.
+    pub skewed: Option<SkewedKeys>,
     /// All rows of the right side, with the same columns.
     pub right: Plan,
 }
@@ -118,12 +121,29 @@ pub struct LookupFallback {
     pub is_left: bool,
     /// The maximum number of keys for which they are used.
     pub keys_max: usize,
+    /// The keys for which they are not used.
+    pub skewed: Option<SkewedKeys>,
     /// The slot in which `input` finds the other side's values of `keys`.
     pub slot: usize,
     /// Indexes into the join's keys.
     pub keys: Vec<usize>,
     /// The side's rows that have those values, with the same columns and in the same order.
     pub input: Plan,
+}
+
+/// The values of a join key with so many matches that one lookup costs more than the whole side.
+#[derive(Clone, Debug)]
+pub struct SkewedKeys {
+    /// An index into the join's keys.
+    pub key: usize,
+    pub values: FrequentValues,
+}
+
+impl SkewedKeys {
+    /// Whether a row's values of all the join's keys have one of them.
+    pub fn contains(&self, keys: &[Datum]) -> bool {
+        keys.get(self.key).is_some_and(|it| self.values.contains(it))
+    }
 }
 
 /// The plan that replaces the input of a LIMIT if that reads more rows than estimated.

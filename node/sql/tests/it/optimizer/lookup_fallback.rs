@@ -4,6 +4,7 @@ use crdb_sql::Limits;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use super::rows_read::total;
 use crate::harness::{Cluster, block_on, rows};
 
 /// Text has no histogram, so a bound on `name` is estimated to keep a tenth of the rows.
@@ -51,6 +52,35 @@ fn a_hash_join_with_few_rows_on_one_side_looks_up_the_other() {
             let has_switched = plan.iter().any(|it| it.ends_with("switched to lookups"));
             assert!(parents != 7 || has_switched, "{bounded}: {plan:#?}");
             assert!(parents != 1000 || !has_switched, "{bounded}: {plan:#?}");
+        }
+    }
+}
+
+#[test]
+fn the_rows_of_a_large_tenant_are_not_looked_up_if_a_range_has_fewer() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE a (id int PRIMARY KEY, name text UNIQUE);
+         INSERT INTO a SELECT n, 'a' || n FROM generate_series(1, 100) n;
+         CREATE TABLE t (a int, id int, day int, v int, PRIMARY KEY (a, id), INDEX (day));
+         INSERT INTO t SELECT CASE WHEN n % 10 < 8 THEN 1 ELSE n % 97 + 2 END, n, n / 50, n
+             FROM generate_series(1, 5000) n; ANALYZE",
+    ));
+    // The second test is overestimated, so its plan is a hash join that may switch to lookups.
+    for (test, of_small) in [("name = 'a$'", 20), ("name || '.' ILIKE '%a$.'", 300)] {
+        for from in ["t JOIN a ON a.id = t.a AND ?", "a JOIN t ON a.id = t.a AND ?"]
+            .into_iter()
+            .chain(["t WHERE a IN (SELECT id FROM a WHERE ?)"])
+        {
+            for (tenant, count, most) in [("1", "80", 300), ("2", "0", of_small)] {
+                let from = from.replace('?', &test.replace('$', tenant));
+                let query = format!("SELECT count(v) FROM {from} AND day BETWEEN 60 AND 61");
+                assert_eq!(block_on(rows(&mut session, &query)), [count], "{query}");
+                let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+                assert!(total(&plan, "rows read") <= most, "{query}: {plan:#?}");
+            }
         }
     }
 }
