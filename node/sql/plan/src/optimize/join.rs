@@ -37,6 +37,21 @@ struct Parts<'g> {
 }
 
 impl Parts<'_> {
+    /// Creates a hash join without conditions.
+    fn new(kind: JoinKind, left: Planned, right: Planned) -> Self {
+        Self {
+            kind,
+            left,
+            right,
+            keys: Vec::new(),
+            rest: Vec::new(),
+            strategy: JoinStrategy::Hash,
+            fallback: None,
+            lookups: Vec::new(),
+            stops_at_matches: false,
+        }
+    }
+
     /// Returns the keys of a merge join, if both sides are sorted by them.
     fn merge_keys(&self) -> Option<Vec<MergeKey>> {
         // A hash join can narrow a locking scan to the keys of its other side.
@@ -135,17 +150,7 @@ impl Search<'_, '_, '_> {
             }
         };
         let right = right.ok_or_else(missing_plan_error)?;
-        let mut parts = Parts {
-            kind: input.kind(),
-            left,
-            right,
-            keys: Vec::new(),
-            rest: Vec::new(),
-            strategy: JoinStrategy::Hash,
-            fallback: None,
-            lookups: Vec::new(),
-            stops_at_matches: false,
-        };
+        let mut parts = Parts::new(input.kind(), left, right);
         let (pushed, source) =
             variant.map_or((&[][..], None), |it| (it.conditions.as_slice(), Some(&it.source)));
         let (is_by_row, mut looked_up) = (matches!(source, Some(MatchSource::Row(_))), Vec::new());
