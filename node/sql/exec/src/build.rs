@@ -14,7 +14,7 @@ use super::limit_fallback::FallbackOp;
 use super::merge::MergeOp;
 use super::op::Op;
 use super::recursive::RecursiveOp;
-use super::scan::{LockOp, ScanOp};
+use super::scan::{ChoiceOp, LockOp, ScanOp};
 use super::setop::{hash_distinct, set_operation};
 use super::shared::{ScopeOp, SharedOp};
 use super::sort::{SortOp, SortedMergeOp};
@@ -36,6 +36,7 @@ fn build_node(plan: &Plan) -> Op<'_> {
     match plan {
         Plan::Values(rows) => Op::new(ValuesOp::new(rows)),
         Plan::Scan(scan) => Op::Scan(Box::new(ScanOp::new(scan))),
+        Plan::ScanChoice(choice) => Op::new(ChoiceOp::new(choice)),
         Plan::Virtual(table) => Op::new(VirtualOp::new(table)),
         Plan::Show(show) => Op::new(BlockingOp::Show(show)),
         Plan::Filter { input, predicate } => {

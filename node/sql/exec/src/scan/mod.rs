@@ -10,6 +10,7 @@
 //! batches, because a whole page of decoded rows does not fit in the CPU caches. It also prefetches
 //! the next page or set of keys, so that a remote node can work on it in the meantime.
 
+mod choice;
 mod deferred_lock;
 mod index_join;
 mod locking;
@@ -31,6 +32,7 @@ use crdb_sql_plan::physical::{Access, LockWait, Point, RowLock, Scan, ScanOrder,
 use crdb_sql_runtime::kv::{Batch, Reply};
 use crdb_value::{Result, Row, SqlState};
 
+pub(super) use self::choice::ChoiceOp;
 pub(super) use self::deferred_lock::LockOp;
 use self::index_join::IndexJoin;
 use self::merged::MergedReader;

@@ -29,7 +29,7 @@ fn can_stream(plan: &UpdatePlan) -> bool {
     let columns = plan.rules.target.changed_columns(&columns);
     !columns.iter().any(|column| plan.table.is_key_column(*column))
         && !plan.rules.target.indexes.iter().any(|index| index.is_unique_over(&columns))
-        && !only_scan(&plan.query).is_some_and(|scan| scan.may_revisit(&columns))
+        && !only_scans(&plan.query).iter().any(|scan| scan.may_revisit(&columns))
 }
 
 /// Updates rows as the scan finds them, without buffering them all.
@@ -143,23 +143,23 @@ async fn delete_streaming(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<Wr
     Ok(outcome)
 }
 
-/// Returns the scan of a query that reads nothing else.
-fn only_scan(query: &QueryPlan) -> Option<&Scan> {
+/// Returns the scan of a query that reads nothing else, or those between which it chooses.
+fn only_scans(query: &QueryPlan) -> &[Scan] {
     let mut plan = &query.root;
     while let Plan::Filter { input, .. } | Plan::Limit { input, .. } = plan {
         plan = input;
     }
-    if let Plan::Scan(scan) = plan { Some(scan) } else { None }
+    plan.scans()
 }
 
 /// Whether a query is a single pass over one table, so that it never sees writes to rows that it
 /// has already returned. Its uncorrelated subqueries run before the first write.
 fn is_single_pass(ctx: &ExecCtx<'_>, query: &QueryPlan) -> Result<bool> {
-    match only_scan(query) {
+    match only_scans(query) {
         // Only the buffered paths skip the rows that other parts of the statement have changed.
         _ if ctx.staged.is_some() => Ok(false),
         // A point read is faster without operators.
-        Some(scan) if query.slots.is_empty() => Ok(scan.point(&ctx.eval())?.is_none()),
-        scan => Ok(scan.is_some()),
+        [scan] if query.slots.is_empty() => Ok(scan.point(&ctx.eval())?.is_none()),
+        scans => Ok(!scans.is_empty()),
     }
 }

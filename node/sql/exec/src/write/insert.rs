@@ -35,7 +35,9 @@ pub(super) async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Resu
 fn can_stream(plan: &InsertPlan) -> bool {
     fn avoids_table(plan: &Plan, table: u64, seen: &RefCell<BTreeSet<usize>>) -> bool {
         match plan {
-            Plan::Scan(scan) => scan.table.id != table,
+            Plan::Scan(_) | Plan::ScanChoice(_) => {
+                plan.scans().iter().all(|it| it.table.id != table)
+            }
             Plan::Values(_) | Plan::Virtual(_) | Plan::WorkTable(_) => true,
             Plan::Recursive(it) => {
                 avoids_table(&it.first, table, seen) && avoids_table(&it.step, table, seen)

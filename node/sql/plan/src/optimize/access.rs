@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use crdb_sql_catalog::distribution::FrequentValues;
 use crdb_sql_expr::{CmpOp, Expr, SortKey};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::cost::{
     BUFFER, Cost, KEYS_PER_ROUND_TRIP, LOCAL_ROUND_TRIP, LOCK, REMOTE_ROUND_TRIP, SEEK, float,
 };
+use super::lookup_fallback::LOOKUP_SHARE;
 use super::operators::without_rows;
 use super::optimizer::Optimizer;
 use super::order::{OrderKey, RowOrder};
@@ -17,7 +19,7 @@ use crate::logical::TableScan;
 use crate::logical::scalar::{columns_of, rename};
 use crate::physical::{
     Access, ConditionUse, Constraint, IndexHint, IndexPlan, KeyLookup, KeySpace, Plan, Scan,
-    ScanOrder, implies,
+    ScanChoice, ScanOrder, implies,
 };
 use crate::rewrite::{is_contradiction, is_test};
 
@@ -73,6 +75,23 @@ impl Candidate {
         let needed = if has_range { rows.min(narrowest) } else { narrowest };
         CORRELATED_SHARE * (self.entries - needed).max(0.0)
     }
+}
+
+/// Returns the values of a subquery for which one span of `lookup` costs far more than `other`.
+fn skewed_values(
+    lookup: &Candidate,
+    other: &Candidate,
+    conditions: &[Expr],
+) -> Option<FrequentValues> {
+    let scan = &lookup.scan;
+    let column = conditions.iter().find_map(|it| match it {
+        Expr::InSlot { left, slot, .. } if scan.constraint.slot() == Some(*slot) => Some(left),
+        _ => None,
+    });
+    let [column] = column?.as_slice() else { return None };
+    let average = (lookup.work(1.0).0 / lookup.spans.max(1.0) - SEEK).max(1.0);
+    estimate_of(column, &|at| ColumnEstimate::of(scan, at, scan.policy.is_some()))
+        .skewed_values(other.work(1.0).0 / LOOKUP_SHARE / average)
 }
 
 /// Lists the indexes that have all rows of a scan and that its hint allows. `None` stands for the
@@ -419,8 +438,17 @@ impl Optimizer<'_> {
             let risk = if fraction < 1.0 { it.correlation_cost(rows, narrowest) } else { 0.0 };
             (cost + risk, it, fraction, work, round_trips)
         });
-        let (_, Candidate { mut scan, mut order, entries, .. }, fraction, work, round_trips) =
-            costed.min_by(|a, b| a.0.total_cmp(&b.0)).ok_or_else(hint_error)?;
+        let mut costed = Vec::from_iter(costed);
+        costed.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let mut ranked = costed.into_iter();
+        let (_, best, fraction, work, round_trips) = ranked.next().ok_or_else(hint_error)?;
+        // Only the lookups are trusted to provide an order, or to stop early.
+        let is_whole = fraction >= 1.0 && best.order.sorted_prefix(&order) == 0;
+        let other = (is_whole && self.looks_up_subquery(&best))
+            .then(|| ranked.find(|it| !it.1.scan.is_lookup()))
+            .flatten()
+            .and_then(|(_, it, ..)| Some((skewed_values(&best, &it, &conditions)?, it)));
+        let Candidate { mut scan, mut order, entries, .. } = best;
         self.note_index_choice(&scan, &conditions);
         scan.estimated_keys = entries;
         let has_statistics = scan.table.elements.statistics.is_some();
@@ -431,14 +459,17 @@ impl Optimizer<'_> {
         let exprs = order.keys.iter_mut().map(|it| &mut it.expr).chain(&mut order.fixed);
         exprs.for_each(|e| rename(e, &|at| Some(logical.first + at)));
         let cost = Cost { work, latency: round_trips * round_trip };
-        let planned = Planned {
-            plan: Plan::Scan(Box::new(scan)),
-            layout: logical.columns().collect(),
-            order,
-            rows,
-            fraction,
-            cost,
+        let (plan, order) = match (other, scan.constraint.slot()) {
+            (Some((skewed, Candidate { scan: mut other, entries, .. })), Some(slot)) => {
+                (other.estimated_keys, other.estimated_rows) = (entries, scan.estimated_rows);
+                other.conditions.clone_from(&scan.conditions);
+                let choice = ScanChoice { slot, skewed, scans: [scan, other] };
+                (Plan::ScanChoice(Box::new(choice)), RowOrder::default())
+            }
+            _ => (Plan::Scan(Box::new(scan)), order),
         };
+        let layout = logical.columns().collect();
+        let planned = Planned { plan, layout, order, rows, fraction, cost };
         Ok(if is_empty { without_rows(planned) } else { planned })
     }
 

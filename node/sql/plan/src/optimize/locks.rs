@@ -38,10 +38,9 @@ impl ExcessLocks {
     fn visit(&mut self, plan: &Plan, dropped: Dropped, is_keyed: bool) {
         let read_ahead = dropped.max(if self.has_limit { Dropped::Some } else { Dropped::None });
         let (input, dropped) = match plan {
-            Plan::Scan(scan) => {
-                return self
-                    .tables
-                    .extend(is_excess(scan, dropped, is_keyed).then_some(scan.table.id));
+            Plan::Scan(_) | Plan::ScanChoice(_) => {
+                let excess = plan.scans().iter().filter(|it| is_excess(it, dropped, is_keyed));
+                return self.tables.extend(excess.map(|it| it.table.id));
             }
             Plan::Join(join) => return maybe_grow(|| self.visit_join(join, read_ahead)),
             Plan::Project { input, .. } | Plan::Lock { input, .. } => (input, dropped),

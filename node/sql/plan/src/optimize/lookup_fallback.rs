@@ -15,7 +15,7 @@ use crate::physical::{JoinKind, LookupFallback, SkewedKeys};
 
 /// The share of a side's cost that the lookups which replace it may have. It is below 1, because
 /// the keys may have more matches than the average.
-const LOOKUP_SHARE: f64 = 0.5;
+pub(super) const LOOKUP_SHARE: f64 = 0.5;
 
 impl Search<'_, '_, '_> {
     /// Returns the lookups that can replace `whole`, the plan for all rows of an input, in the step

@@ -305,11 +305,15 @@ fn push_limit(mut plan: &mut Plan, limit: &Expr) {
     while let Plan::Project { input, .. } = plan {
         plan = input;
     }
-    // A locking scan with a filter stops by itself once it has locked enough.
-    if let Plan::Scan(scan) = plan
-        && (scan.filter.is_none() || scan.lock.is_some())
-        && !scan.order.is_merged
-    {
-        scan.limit = Some(limit.clone());
+    let scans = match plan {
+        Plan::Scan(scan) => std::slice::from_mut(&mut **scan),
+        Plan::ScanChoice(choice) => &mut choice.scans,
+        _ => return,
+    };
+    for scan in scans {
+        // A locking scan with a filter stops by itself once it has locked enough.
+        if (scan.filter.is_none() || scan.lock.is_some()) && !scan.order.is_merged {
+            scan.limit = Some(limit.clone());
+        }
     }
 }

@@ -264,6 +264,10 @@ impl<'a> Explainer<'a> {
                 over("values", &[]).with("size", format!("{} row(s)", rows.len()))
             }
             Plan::Scan(scan) => self.scan(scan, parent),
+            Plan::ScanChoice(choice) => {
+                let scan = |it: &Scan| self.profiled(self.scan(it, work), it.address());
+                Operator::new("scan choice", choice.scans.iter().map(scan).collect())
+            }
             Plan::Virtual(it) => {
                 over("virtual table", &[]).with("table", format!("{}.{}", it.schema, it.name))
             }

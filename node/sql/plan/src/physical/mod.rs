@@ -40,8 +40,8 @@ pub use program::ScanPushdown;
 pub use query::{
     AdvisoryMode, ApplyItem, ApplyKind, BlockingFn, FallbackKind, Grouping, HashFallback, Join,
     JoinKind, JoinStrategy, LimitFallback, LimitProbe, LookupFallback, MergeKey, Plan, QueryPlan,
-    Recursive, SequenceDraw, SetKind, ShowPlan, SizedPart, SkewedKeys, SlotKind, SlotPlan,
-    SubqueryKind,
+    Recursive, ScanChoice, SequenceDraw, SetKind, ShowPlan, SizedPart, SkewedKeys, SlotKind,
+    SlotPlan, SubqueryKind,
 };
 pub use row_lock::{LockTarget, LockWait, RowLock};
 pub(crate) use scan::IndexHint;

@@ -146,6 +146,16 @@ impl SkewedKeys {
     }
 }
 
+/// Two scans for the same rows, between which the result of an uncorrelated subquery decides.
+#[derive(Clone, Debug)]
+pub struct ScanChoice {
+    pub slot: usize,
+    /// The values in the slot for which the second scan runs.
+    pub skewed: FrequentValues,
+    /// The scan that looks up the slot's values, and the one that filters by them.
+    pub scans: [Scan; 2],
+}
+
 /// The plan that replaces the input of a LIMIT if that reads more rows than estimated.
 #[derive(Clone, Debug)]
 pub struct LimitFallback {
@@ -342,6 +352,7 @@ pub enum Plan {
     /// Rows of expressions without input.
     Values(Vec<Vec<Expr>>),
     Scan(Box<Scan>),
+    ScanChoice(Box<ScanChoice>),
     /// A virtual table, computed from the catalog and the session.
     Virtual(VirtualDesc),
     /// The rows of a SHOW.
@@ -441,6 +452,15 @@ pub enum Plan {
 }
 
 impl Plan {
+    /// Lists the scans of which the node is one, or runs one.
+    pub fn scans(&self) -> &[Scan] {
+        match self {
+            Self::Scan(scan) => std::slice::from_ref(scan),
+            Self::ScanChoice(choice) => &choice.scans,
+            _ => &[],
+        }
+    }
+
     /// Returns the scan whose rows stream through this plan, so that it stops under a LIMIT.
     pub fn driving_scan(&self) -> Option<&Scan> {
         let mut plan = self;

@@ -56,18 +56,19 @@ fn a_hash_join_with_few_rows_on_one_side_looks_up_the_other() {
     }
 }
 
+/// The first tenant has 80 % of the rows.
+const TENANTS: &str = "
+    CREATE TABLE a (id int PRIMARY KEY, name text UNIQUE);
+    INSERT INTO a SELECT n, 'a' || n FROM generate_series(1, 100) n;
+    CREATE TABLE t (a int, id int, day int, v int, PRIMARY KEY (a, id), INDEX (day));
+    INSERT INTO t SELECT CASE WHEN n % 10 < 8 THEN 1 ELSE n % 97 + 2 END, n, n / 50, n
+        FROM generate_series(1, 5000) n; ANALYZE";
+
 #[test]
 fn the_rows_of_a_large_tenant_are_not_looked_up_if_a_range_has_fewer() {
     let cluster = Cluster::new(1).upgraded();
     let mut session = cluster.session(0);
-    block_on(rows(
-        &mut session,
-        "CREATE TABLE a (id int PRIMARY KEY, name text UNIQUE);
-         INSERT INTO a SELECT n, 'a' || n FROM generate_series(1, 100) n;
-         CREATE TABLE t (a int, id int, day int, v int, PRIMARY KEY (a, id), INDEX (day));
-         INSERT INTO t SELECT CASE WHEN n % 10 < 8 THEN 1 ELSE n % 97 + 2 END, n, n / 50, n
-             FROM generate_series(1, 5000) n; ANALYZE",
-    ));
+    block_on(rows(&mut session, TENANTS));
     // The second test is overestimated, so its plan is a hash join that may switch to lookups.
     for (test, of_small) in [("name = 'a$'", 20), ("name || '.' ILIKE '%a$.'", 300)] {
         for from in ["t JOIN a ON a.id = t.a AND ?", "a JOIN t ON a.id = t.a AND ?"]
@@ -81,6 +82,35 @@ fn the_rows_of_a_large_tenant_are_not_looked_up_if_a_range_has_fewer() {
                 let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
                 assert!(total(&plan, "rows read") <= most, "{query}: {plan:#?}");
             }
+        }
+    }
+}
+
+#[test]
+fn a_write_chooses_its_scan_by_the_tenant_that_a_subquery_returns() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    let mut run = |sql: &str| block_on(rows(&mut session, sql));
+    run(TENANTS);
+    for (tenant, count, most) in [("a1", 80, 400), ("a2", 0, 30), ("a93", 1, 30), ("none", 0, 5)] {
+        let test = format!("a IN (SELECT id FROM a WHERE name = '{tenant}') AND day IN (60, 61)");
+        let expected = run(&format!("SELECT id FROM t WHERE {test} ORDER BY id"));
+        assert_eq!(expected.len(), count, "{test}");
+        for statement in [
+            format!("SELECT id FROM t WHERE {test} FOR UPDATE"),
+            format!("UPDATE t SET v = 0 WHERE {test} RETURNING id"),
+            // This moves rows ahead in the index of the second scan.
+            format!("UPDATE t SET day = day + 1 WHERE {test} RETURNING id"),
+            format!("DELETE FROM t WHERE {test} RETURNING id"),
+        ] {
+            run("BEGIN; SAVEPOINT start");
+            let mut found = run(&statement);
+            found.sort();
+            assert_eq!(found, expected, "{statement}");
+            run("ROLLBACK TO start");
+            let plan = run(&format!("EXPLAIN ANALYZE {statement}"));
+            assert!(total(&plan, "rows read") <= most, "{statement}: {plan:#?}");
+            run("ROLLBACK");
         }
     }
 }
