@@ -5,6 +5,9 @@ use crdb_value::Datum;
 
 use crate::logical::{ColumnIds, Node, Op, Query, Source};
 
+/// The maximum number of MATERIALIZED queries that are inlined. Each makes the plan deeper.
+const FENCED_MAX: usize = 64;
+
 fn references(query: &Query, wanted: usize) -> usize {
     let mut count = 0;
     for tree in query.trees() {
@@ -42,13 +45,14 @@ fn reads_once(root: &Node, wanted: usize) -> bool {
 pub(super) fn inline(query: &mut Query, ids: &mut ColumnIds) {
     // A query reads only those with smaller numbers.
     let numbers: Vec<usize> = query.shared.keys().rev().copied().collect();
+    let mut fenced = 0;
     for wanted in numbers {
         if query.interrupt.is_raised() {
             return;
         }
         let may_inline =
             !query.has_other_readers && query.shared.get(&wanted).is_some_and(|it| it.may_inline);
-        let is_fenced = !may_inline && !query.has_other_readers && {
+        let is_fenced = !may_inline && !query.has_other_readers && fenced < FENCED_MAX && {
             let slots = query.slots.iter().flat_map(|it| &it.plan);
             slots.chain([&query.root]).any(|it| reads_once(&it.node, wanted))
         };
@@ -56,6 +60,7 @@ pub(super) fn inline(query: &mut Query, ids: &mut ColumnIds) {
             continue;
         }
         let Some(shared) = query.shared.remove(&wanted) else { continue };
+        fenced += usize::from(is_fenced);
         query.rewrite_up(&mut |node| match node {
             Node::Source { source: Source::Shared { number, arguments, .. }, columns }
                 if *number == wanted =>
