@@ -1,22 +1,25 @@
-//! The early end of the right side of a semi, anti or mark join that has few left rows.
+//! The early end of the right side of a semi, anti or mark join, once its left rows have matches.
 
-use crdb_sql_expr::row_memory;
+use std::sync::Arc;
+
+use crdb_sql_expr::{SlotValue, row_memory};
 use crdb_sql_plan::physical::Join;
 use crdb_value::{Result, Row, RowMap};
 
 use super::ExecCtx;
 use super::blocking::BlockingOp;
 use super::join::prepend;
-use super::join_keys::keys;
+use super::join_keys::{key_set, keys};
 use super::op::{BuildFn, Op};
 use super::probe::join_rows;
 
 /// Reads `right` until each of the `left` rows has a match, and replaces it with those matches.
+/// `lookup` has the slot from which it reads some of the join's keys, and their indexes.
 pub(super) async fn keep_first_matches<'p>(
     ctx: &mut ExecCtx<'_>,
     (join, build): (&'p Join, BuildFn),
     left: &[Row],
-    right: &mut Op<'p>,
+    (right, lookup): (&mut Op<'p>, Option<(usize, &[usize])>),
 ) -> Result<()> {
     let mut unmatched = RowMap::<Vec<&Row>>::default();
     for row in left {
@@ -25,9 +28,16 @@ pub(super) async fn keep_first_matches<'p>(
         }
     }
     let (mut matches, mut bytes) = (Vec::new(), 0);
-    while !unmatched.is_empty()
-        && let Some(rows) = right.next_wanting(ctx, left.len()).await?
-    {
+    while !unmatched.is_empty() {
+        let Some(rows) = right.next_wanting(ctx, left.len()).await? else {
+            let (Op::Scan(scan), Some((slot, keys))) = (&mut *right, lookup) else { break };
+            let Some(slot) = ctx.slots.get_mut(slot).filter(|_| scan.has_next_pass()) else {
+                break;
+            };
+            *slot = SlotValue::Rows(Arc::new(key_set(unmatched.keys(), keys)));
+            scan.resume(ctx)?;
+            continue;
+        };
         for row in rows {
             ctx.yield_budget.spend().await?;
             let key = keys(&ctx.eval(), join.keys.iter().map(|(_, it)| it), &row)?;
@@ -51,6 +61,9 @@ pub(super) async fn keep_first_matches<'p>(
         }
         // The join itself accounts for so many bytes, and can spill them.
         if bytes > ctx.limits.lookup_bytes && !unmatched.is_empty() {
+            if let Op::Scan(scan) = right {
+                scan.end_passes();
+            }
             prepend(matches, right);
             return Ok(());
         }

@@ -257,7 +257,8 @@ impl<'p> JoinOp<'p> {
             Some(it) => self.lookup = Some(Lookup::Slot(&it.input, it.slot, &it.keys)),
             None if is_skewed => {}
             None => {
-                keep_first_matches(ctx, (self.join, self.build), &rows, &mut self.right).await?
+                keep_first_matches(ctx, (self.join, self.build), &rows, (&mut self.right, None))
+                    .await?
             }
         }
         (self.left, self.alternatives) = (Op::new(BlockingOp::Rows(rows.into_iter())), &[]);
@@ -399,7 +400,7 @@ impl<'p> JoinOp<'p> {
                 let set = key_set(&matches, keys);
                 self.keys_read += set.in_memory().map_or(0, |it| it.len());
                 insert_key_slot(ctx, *slot, Arc::new(set));
-                key_slot = Some(*slot);
+                key_slot = Some((*slot, *keys));
             }
             (Some(Lookup::Spans(lookup)), Op::Scan(op)) => {
                 op.as_full_scan()
@@ -411,16 +412,19 @@ impl<'p> JoinOp<'p> {
         // The scan's reservation for its spans ends with it.
         let before = ctx.memory;
         let mut read = Ok(());
-        // With more keys, all matches of the first would come before any of the last.
-        if key_slot.is_some() && self.join.kind.tests_existence() && self.pending.len() == 1 {
+        // Without passes, all matches of the first key come before any of the last.
+        if key_slot.is_some()
+            && self.join.kind.tests_existence()
+            && (self.pending.len() == 1 || self.right.begin_passes(ctx))
+        {
             let (plan, left) = ((self.join, self.build), self.pending.as_slice());
-            read = Box::pin(keep_first_matches(ctx, plan, left, &mut self.right)).await;
+            read = Box::pin(keep_first_matches(ctx, plan, left, (&mut self.right, key_slot))).await;
         }
         if read.is_ok() {
             read = self.read_right(ctx).await;
         }
         ctx.memory = before;
-        if let Some(slot) = key_slot {
+        if let Some((slot, _)) = key_slot {
             ctx.slots.remove(slot);
         }
         ctx.slots.truncate(slots);

@@ -108,6 +108,11 @@ impl<'p> Op<'p> {
         }
     }
 
+    /// See [`ScanOp::begin_passes`].
+    pub(super) fn begin_passes(&mut self, ctx: &ExecCtx<'_>) -> bool {
+        if let Self::Scan(scan) = self { scan.begin_passes(ctx) } else { false }
+    }
+
     /// Returns the column in which the rows so far have partial states of aggregates, if any.
     pub(super) fn states_column(&self) -> Option<usize> {
         if let Self::Scan(scan) = self { scan.states_column() } else { None }

@@ -17,6 +17,7 @@ mod locking;
 mod merged;
 mod page;
 mod parallel;
+mod passes;
 mod pushdown;
 mod pushed;
 
@@ -36,6 +37,7 @@ pub(super) use self::choice::ChoiceOp;
 pub(super) use self::deferred_lock::LockOp;
 use self::index_join::IndexJoin;
 use self::merged::MergedReader;
+use self::passes::Pass;
 use self::pushed::{Consumer, PushedScan};
 use super::ExecCtx;
 use super::batch::{retain_matching, row_count};
@@ -73,6 +75,8 @@ pub(super) struct ScanOp<'p> {
     merged: Option<MergedReader>,
     /// Whether only the first key of each span is read.
     reads_first_keys: bool,
+    /// The current pass, if only the next few keys of each span are read.
+    pass: Option<Box<Pass>>,
     /// The number of keys in the pages so far.
     keys_read: u64,
     recording: Option<Box<Recording>>,
@@ -121,6 +125,7 @@ impl<'p> ScanOp<'p> {
             lock_filter: Bytes::new(),
             merged: None,
             reads_first_keys: false,
+            pass: None,
             keys_read: 0,
             recording: None,
         }
@@ -271,7 +276,9 @@ impl<'p> ScanOp<'p> {
         let mut spans = match (self.narrowed.take(), &self.scan.access) {
             _ if self.scan.is_ruled_out(&ctx.eval()) => Vec::new(),
             (Some(spans), _) => {
-                ctx.profile.iter_mut().for_each(|it| it.add_narrowed(self.scan));
+                if self.scan.is_full() {
+                    ctx.profile.iter_mut().for_each(|it| it.add_narrowed(self.scan));
+                }
                 spans
             }
             (None, Access::Union(branches)) => {
@@ -313,7 +320,7 @@ impl<'p> ScanOp<'p> {
             let bytes = spans.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum();
             let is_first = ctx.recorded_scans.insert(self.address());
             self.recording = Some(Box::new(Recording { key, rows: Vec::new(), bytes, is_first }));
-        } else if !self.reads_first_keys {
+        } else if !self.reads_first_keys && self.pass.is_none() {
             let Some(unpushed) = self.start_pushed(ctx, spans) else { return Ok(()) };
             spans = unpushed;
         }

@@ -41,6 +41,7 @@ impl ScanOp<'_> {
         let pairs = match &mut self.merged {
             Some(merged) => Box::pin(merged.next(ctx, &self.scan.table, rows)).await?,
             None if self.reads_first_keys => Box::pin(self.read_first_keys(ctx, spans)).await?,
+            None if self.pass.is_some() => Box::pin(self.read_in_pass(ctx, spans)).await?,
             None => self.read_in_order(ctx, spans, rows).await?,
         };
         self.keys_read += pairs.len() as u64;

@@ -41,6 +41,8 @@ const PARTIAL_SHARE: f64 = 0.1;
 const TEST_SHARE: f64 = 0.01;
 /// The share of the rows outside a filter's range that a scan under LIMIT is assumed to read.
 const CORRELATED_SHARE: f64 = 0.25;
+/// The rows of a span above which it pays to look for a match in its first few.
+const LONG_SPAN_ROWS: f64 = 16.0;
 
 /// One way to read a table. Its expressions have positions.
 struct Candidate {
@@ -520,6 +522,18 @@ impl Optimizer<'_> {
             conditions.iter().for_each(|it| self.estimator.note_guess(it, 0.0));
         }
     }
+}
+
+/// Whether an average key of a lookup, or a most common one, may have many rows.
+pub(super) fn may_have_long_spans(scan: &Scan) -> bool {
+    let times = LONG_SPAN_ROWS / scan.estimated_keys.max(1.0);
+    let key = scan.key_space().key();
+    let is_skewed = |e: &Expr| {
+        estimate_of(e, &|at| ColumnEstimate::of(scan, at, false)).skewed_values(times).is_some()
+    };
+    scan.table.elements.statistics.is_none()
+        || times < 1.0
+        || key.iter().take(scan.constraint.listed_columns()).any(is_skewed)
 }
 
 /// Plans a scan for lookups by `values` if an index allows that, and in any case with `filter`,

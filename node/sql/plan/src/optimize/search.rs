@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use crdb_sql_expr::{CmpOp, Expr, SortKey};
 use crdb_value::{Datum, Result, SqlError, SqlType};
 
+use super::access::may_have_long_spans;
 use super::cost::{BUFFER, Cost, ROW};
 use super::graph::{Graph, Input, Inputs, Step};
 use super::operators::add_item_columns;
@@ -465,18 +466,20 @@ impl Search<'_, '_, '_> {
         let planned = node.map(|it| self.optimizer.plan(&it, Goal::all(&self.needed))).transpose();
         self.optimizer.lookup_depth -= 1;
         let mut planned = planned?;
-        let join = self.graph.inputs.get(at).and_then(|it| it.join);
         if let Some(it) = &mut planned
             && let Plan::Scan(scan) = &mut it.plan
-            && join.is_some_and(|it| it.kind.tests_existence() && it.subquery_filter.is_none())
-            && conditions == step.on
-            && scan.filter.is_none()
+            && let Some(join) = self.graph.inputs.get(at).and_then(|it| it.join)
+            && join.kind.tests_existence()
             && scan.constraint.slot() == Some(slot)
-            && !scan.is_index_join()
             && !scan.constraint.is_point_lookup(scan.key_space())
         {
-            scan.needs_one_row_per_span = true;
-            (it.cost.work, it.rows) = ((it.cost.work - it.rows + 1.0).max(1.0), 1.0);
+            let has_only_keys = join.subquery_filter.is_none() && conditions == step.on;
+            if has_only_keys && scan.filter.is_none() && !scan.is_index_join() {
+                scan.needs_one_row_per_span = true;
+                (it.cost.work, it.rows) = ((it.cost.work - it.rows + 1.0).max(1.0), 1.0);
+            } else {
+                scan.has_long_spans = may_have_long_spans(scan);
+            }
         }
         Ok(Variant {
             input: at,

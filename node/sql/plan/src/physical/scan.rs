@@ -81,6 +81,8 @@ pub struct Scan {
     pub limit: Option<Expr>,
     /// Whether it only has to show which of its spans have a row.
     pub needs_one_row_per_span: bool,
+    /// Whether a span may have many more rows than its join needs to find a match.
+    pub has_long_spans: bool,
     /// Whether it runs again for each row of an outer query, so that its rows are worth caching.
     pub is_repeated: bool,
     /// Whether some of the table's leases belong in another region than the gateway's.
@@ -113,6 +115,7 @@ impl Scan {
             order: ScanOrder::default(),
             limit: None,
             needs_one_row_per_span: false,
+            has_long_spans: false,
             is_repeated: false,
             is_remote: false,
             estimated_rows: None,

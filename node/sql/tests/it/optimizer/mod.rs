@@ -10,6 +10,7 @@ mod limit_fallback;
 mod lookup_fallback;
 mod memory;
 mod missing_statistics;
+mod passes;
 mod prefixes;
 mod rows_read;
 mod time_zones;
