@@ -1,6 +1,6 @@
 //! Estimates of the numbers of rows and of distinct values in a logical plan.
 
-use crdb_sql_expr::{Expr, SrfKind};
+use crdb_sql_expr::{CmpOp, Expr, SrfKind};
 use crdb_value::Datum;
 use crdb_value::stack::maybe_grow;
 
@@ -133,8 +133,13 @@ impl Estimator<'_> {
         let Expr::Column(id) = e else { return Some(distinct) };
         let mut conditions = node.conditions_on(*id);
         conditions.retain(|(it, named)| !reads(it, |id| id != *named && node.defines(id)));
-        let share =
-            self.shares(conditions.into_iter().map(|(it, _)| it), &|id| column_of(node, id));
-        Some((distinct * share).max(1.0))
+        let conditions = conditions.iter().map(|(it, _)| *it);
+        let share = self.shares(conditions.clone(), &|id| column_of(node, id));
+        // A most common value has a large share of the rows, but is still one value.
+        let listed = conditions.filter(|it| {
+            matches!(it, Expr::Compare(CmpOp::Eq, ..) | Expr::InList { negated: false, .. })
+        });
+        let of_listed = self.shares(listed, &|id| Some(column_of(node, id)?.without_values()));
+        Some((distinct * share.min(of_listed)).max(1.0))
     }
 }

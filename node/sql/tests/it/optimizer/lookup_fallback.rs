@@ -114,3 +114,16 @@ fn a_write_chooses_its_scan_by_the_tenant_that_a_subquery_returns() {
         }
     }
 }
+
+#[test]
+fn a_join_with_a_fixed_large_tenant_keeps_the_order_of_an_index() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, TENANTS));
+    for test in ["t.a = 1", "a.id = 1", "t.a IN (1, 2)"] {
+        let query =
+            format!("SELECT * FROM t JOIN a ON a.id = t.a WHERE {test} ORDER BY day LIMIT 10");
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        assert!(total(&plan, "rows read") <= 80, "{query}: {plan:#?}");
+    }
+}
