@@ -36,7 +36,7 @@ pub(super) struct Input<'n> {
     pub(super) lateral_columns: Vec<ColumnId>,
     pub(super) rows: f64,
     /// Whether it certainly has at most one row.
-    is_single: bool,
+    pub(super) is_single: bool,
     /// Whether it was written in a correlated subquery.
     pub(super) is_decorrelated: bool,
 }

@@ -207,10 +207,12 @@ impl Search<'_, '_, '_> {
             if lookup.is_none() || parts.left.cost.total() < parts.right.cost.total() {
                 parts.lookups.extend(self.lookup_fallback((next, &parts.right), (next, step), &[]));
             }
+            let spares_left = lookup.is_some() && parts.left.cost.work > parts.right.cost.work;
             parts.lookups.extend(lookup);
             let few = float(self.optimizer.settings.limits.first_match_rows);
             // A repeated join reads all rows once, for the scan cache.
-            let is_worthwhile = parts.left.rows <= few && !self.optimizer.is_repeated;
+            let is_worthwhile =
+                parts.left.rows <= few && !spares_left && !self.optimizer.is_repeated;
             parts.stops_at_matches = parts.kind.tests_existence()
                 && (is_worthwhile || is_endless)
                 && self.graph.may_read_ahead();

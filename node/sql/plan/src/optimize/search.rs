@@ -217,11 +217,16 @@ impl Search<'_, '_, '_> {
         };
         let own = self.graph.conditions.iter().filter(|it| it.owner == Some(at));
         let keys: Option<Vec<Expr>> = own.map(|it| Some(it.key_for(at)?.right.0.clone())).collect();
-        // For a single outer row, the join ends at the first match, while this would read all.
+        // For a single outer row, the join ends at the first match, while this would read all. But
+        // finding that row may cost more.
+        let work = |at: usize| self.whole.get(at).and_then(Option::as_ref).map(|it| it.cost.work);
         let mut outer = self.graph.inputs.iter().enumerate();
-        let has_many = outer.any(|(other, it)| input.requires & 1 << other != 0 && it.rows > 1.0);
+        let may_pay = outer.any(|(other, it)| {
+            input.requires & 1 << other != 0
+                && (it.rows > 1.0 || !it.is_single && work(other) > work(at))
+        });
         let is_semi = join.kind == JoinKind::Semi
-            && has_many
+            && may_pay
             && !join.is_lateral
             && !(join.is_decorrelated && input.node.may_be_endless())
             && self.optimizer.may_explore();

@@ -54,6 +54,12 @@ const QUERIES: &[(u64, &str)] = &[
           JOIN items i ON i.order_id = o.id ORDER BY c.id DESC LIMIT 10",
     ),
     (20, "SELECT * FROM items WHERE id IN (SELECT id FROM products) ORDER BY id DESC LIMIT 10"),
+    (
+        11,
+        "SELECT * FROM orders WHERE total IS NULL
+          AND customer IN (SELECT id FROM customers WHERE email = 'c8')",
+    ),
+    (2, "SELECT * FROM orders WHERE total IS NULL AND id IN (SELECT unnest(ARRAY[7, 8]))"),
     (2, "SELECT max(id) FROM items WHERE id IN (SELECT order_id FROM payments)"),
     (10, "SELECT id FROM orders ORDER BY shipped LIMIT 10"),
     (
