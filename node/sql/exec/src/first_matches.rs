@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sql_expr::{SlotValue, row_memory};
-use crdb_sql_plan::physical::Join;
+use crdb_sql_plan::physical::{HashFallback, Join};
 use crdb_value::{Result, Row, RowMap};
 
 use super::ExecCtx;
@@ -36,6 +36,12 @@ pub(super) async fn keep_first_matches<'p>(
             };
             *slot = SlotValue::Rows(Arc::new(key_set(unmatched.keys(), keys)));
             scan.resume(ctx)?;
+            if let Some(HashFallback { skewed: Some(skewed), right: whole, .. }) = &join.fallback
+                && !scan.is_in_pass()
+                && unmatched.keys().any(|key| skewed.contains(key))
+            {
+                *right = build(whole);
+            }
             continue;
         };
         for row in rows {

@@ -346,8 +346,9 @@ impl<'p> JoinOp<'p> {
         else {
             return Ok(());
         };
-        // Under a LIMIT, the first matches of a skewed key may be enough.
-        let skewed = fallback.skewed.as_ref().filter(|_| ctx.rows_wanted == usize::MAX);
+        // Otherwise the first matches of a skewed key may be enough.
+        let reads_all = ctx.rows_wanted == usize::MAX && !self.join.kind.tests_existence();
+        let skewed = fallback.skewed.as_ref().filter(|_| reads_all);
         let is_due = self.keys_read >= fallback.after;
         if !is_due && skewed.is_none() {
             return Ok(());

@@ -42,6 +42,11 @@ impl ScanOp<'_> {
         {
             self.pass = Pass::new(ctx, ctx.limits.first_pass_rows);
         }
+        self.is_in_pass()
+    }
+
+    /// Whether it reads only some rows of each span, unlike in the last pass.
+    pub(crate) fn is_in_pass(&self) -> bool {
         self.pass.is_some()
     }
 

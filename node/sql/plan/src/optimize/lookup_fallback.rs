@@ -47,7 +47,9 @@ impl Search<'_, '_, '_> {
         if keys_max == 0 {
             return None;
         }
-        let skewed = self.skewed_keys((variant, &keys), lookup, whole);
+        // A test for existence may end at its first match.
+        let reads_all = !self.graph.inputs.get(input)?.kind().tests_existence();
+        let skewed = self.skewed_keys((variant, &keys), lookup, whole).filter(|_| reads_all);
         let lookup = lookup.clone().select(&whole.layout).ok()?;
         let needed = whole.layout.iter().copied().collect();
         // The order of a lookup holds only for one key.
@@ -69,8 +71,7 @@ impl Search<'_, '_, '_> {
         let column = self.graph.conditions.get(*condition)?.key_for(variant.input)?.right.0;
         let times = whole.cost.total() / LOOKUP_SHARE / (lookup.cost.work - SEEK).max(1.0);
         let values = estimate_of(column, &|id| column_of(input.node, id)).skewed_values(times)?;
-        // A test for existence may end at its first match.
-        (!input.kind().tests_existence()).then_some(SkewedKeys { key: *key, values })
+        Some(SkewedKeys { key: *key, values })
     }
 
     /// Plans lookups into the first input for the step that joins a subquery. The search has none

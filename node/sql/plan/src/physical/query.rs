@@ -108,7 +108,7 @@ pub struct HashFallback {
     /// The number of keys that are looked up, or of rows that an apply join reads, before it takes
     /// over.
     pub after: usize,
-    /// The keys for which it takes over at once.
+    /// The keys for which it takes over at once, or in a test for existence before the last pass.
     pub skewed: Option<SkewedKeys>,
     /// All rows of the right side, with the same columns.
     pub right: Plan,

@@ -59,3 +59,16 @@ fn passes_of_any_size_find_the_same_matches() {
         }
     }
 }
+
+#[test]
+fn a_large_parent_without_an_early_match_is_looked_for_in_another_index() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    let mut run = |sql: &str| block_on(rows(&mut session, sql));
+    run(&SCHEMA.replace("3000", "9000").replace("(p, at)", "(p, v, at), INDEX (at)"));
+    run("UPDATE c SET v = 99 WHERE at > 8900; ANALYZE");
+    let query = "SELECT id FROM p WHERE id < 4 AND id IN (SELECT p FROM c WHERE at > 8900)";
+    assert_eq!(run(query), ["1", "2", "3"]);
+    let plan = run(&format!("EXPLAIN ANALYZE {query}"));
+    assert!(total(&plan, "rows read") <= 900, "{plan:#?}");
+}
