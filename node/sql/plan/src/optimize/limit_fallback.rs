@@ -71,20 +71,31 @@ impl Optimizer<'_> {
         goal: Goal<'_>,
     ) -> Result<(Planned, Option<Box<LimitFallback>>)> {
         // A second run must have no effects.
-        if !self.outer.is_empty() || !self.may_explore() || input.is_volatile() || input.has_locks()
-        {
+        if !self.may_explore() || input.is_volatile() || input.has_locks() {
             return Ok((planned, None));
         }
         let second = match planned.plan.driving_scan() {
             Some(scan) if goal.fraction < 1.0 => self.all_matches((&planned, scan), input, goal)?,
-            None if input.is_sorted() => self.ordered_scan(&planned, input, goal)?,
+            None if input.is_sorted() && self.outer.is_empty() => {
+                self.ordered_scan(&planned, input, goal)?
+            }
             _ => None,
         };
         let Some((second, after, kind)) = second else { return Ok((planned, None)) };
+        // Some outer rows have no match, and each of them would spend the budget.
+        if self.is_repeated && after / PROBE_MARGIN <= self.early_budget(&planned) {
+            return Ok((second, None));
+        }
         // The two plans may differ in any order beyond that of the query.
         let planned = Planned { order: RowOrder::default(), ..planned.narrowed(goal.needed) };
         let second = second.select(&planned.layout).ok();
         Ok((planned, second.map(|it| Box::new(LimitFallback { after, input: it.plan, kind }))))
+    }
+
+    /// Returns the number of rows after which a plan that should stop early is far behind.
+    fn early_budget(&self, first: &Planned) -> usize {
+        let least = self.settings.limits.limit_fallback_rows_min;
+        count(first.cost.work).saturating_mul(PROBE_MARGIN).max(least)
     }
 
     /// Plans all rows, if the `scan` of the first plan drops most of its rows, and they cost less
@@ -102,7 +113,7 @@ impl Optimizer<'_> {
         }
         let worst = scan.estimated_keys * if scan.is_index_join() { ROW_READ } else { 1.0 };
         let whole = self.plan(input, Goal::all(goal.needed))?;
-        let early = count(first.cost.work).saturating_mul(PROBE_MARGIN).max(least);
+        let early = self.early_budget(first);
         let after = match whole.cost.work < worst {
             true => count((whole.cost.work / ROW_READ).max(first.cost.work)).max(least),
             false => usize::MAX,

@@ -225,3 +225,26 @@ fn random_pages_are_the_same_after_turns() {
     }
     assert!(turns >= 4, "seed {seed}: only {turns} queries took turns");
 }
+
+#[test]
+fn a_correlated_subquery_without_a_match_does_not_scan_its_table() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    let mut run = |sql: &str| block_on(rows(&mut session, sql));
+    run("CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a SELECT generate_series(1, 300);
+         CREATE TABLE x (id int PRIMARY KEY, src int, dst int, g int, v int,
+             INDEX (src), INDEX (dst), INDEX (g));
+         INSERT INTO x SELECT n, n * 7 % 199 + 1, n * 13 % 197 + 1, n % 12, n
+             FROM generate_series(1, 8000) n; ANALYZE");
+    for (test, most) in [
+        ("NOT EXISTS (SELECT FROM x WHERE src = a.id OR dst = a.id)", 20),
+        ("(SELECT v FROM x WHERE src = a.id OR dst = a.id LIMIT 1) IS NULL", 20),
+        ("(SELECT v FROM x WHERE g = a.id ORDER BY id DESC LIMIT 1) IS NULL", 1200),
+    ] {
+        let query =
+            |first| format!("SELECT count(*) FROM a WHERE id IN ({first}, {first} + 1) AND {test}");
+        assert_eq!([run(&query(1)), run(&query(250))], [["0"], ["2"]], "{test}");
+        let plan = run(&format!("EXPLAIN ANALYZE {}", query(250)));
+        assert!(total(&plan, "rows read") <= most, "{test}: {plan:#?}");
+    }
+}
