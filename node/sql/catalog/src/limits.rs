@@ -142,7 +142,7 @@ crdb_settings::limits! {
         /// The maximum number of left rows for which a semi, anti or mark join reads its right side
         /// only until each has a match.
         pub first_match_rows: usize = 64, min 1;
-        /// The number of rows that the lookups of such a join read for each key in their first pass.
+        /// The number of rows for each key that such a join looks up in its first pass.
         pub first_pass_rows: u64 = 4, min 1;
         /// The maximum number of rows for each key in a later pass. The last pass has no limit.
         pub pass_rows_max: u64 = 256, min 1;

@@ -35,7 +35,7 @@ pub(super) async fn keep_first_matches<'p>(
                 break;
             };
             *slot = SlotValue::Rows(Arc::new(key_set(unmatched.keys(), keys)));
-            scan.resume(ctx)?;
+            scan.next_pass(ctx)?;
             if let Some(HashFallback { skewed: Some(skewed), right: whole, .. }) = &join.fallback
                 && !scan.is_in_pass()
                 && unmatched.keys().any(|key| skewed.contains(key))

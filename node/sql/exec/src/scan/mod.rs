@@ -37,7 +37,6 @@ pub(super) use self::choice::ChoiceOp;
 pub(super) use self::deferred_lock::LockOp;
 use self::index_join::IndexJoin;
 use self::merged::MergedReader;
-use self::passes::Pass;
 use self::pushed::{Consumer, PushedScan};
 use super::ExecCtx;
 use super::batch::{retain_matching, row_count};
@@ -89,6 +88,14 @@ struct Recording {
     bytes: usize,
     /// Whether the statement has not recorded this scan before.
     is_first: bool,
+}
+
+/// The state of one pass of a lookup; see `passes`.
+struct Pass {
+    /// The number of keys that it reads of each span.
+    rows: u64,
+    /// The remainders of the spans that had more.
+    unfinished: Vec<Span>,
 }
 
 enum State {

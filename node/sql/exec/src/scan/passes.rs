@@ -1,8 +1,8 @@
 //! Lookups in passes, for a join that needs only one match for each key.
 //!
-//! A pass reads a few rows of every span in one round trip, and then the scan ends. The join resumes
-//! it for the keys that have no match yet. The last pass is an ordinary scan of the rest, which
-//! pushes its filter down.
+//! A pass reads a few rows of every span in one round trip, and then the scan ends. The join starts
+//! the next pass for the keys that have no match yet. The last one is an ordinary scan of the rest,
+//! which pushes its filter down.
 
 use crdb_keys::Span;
 use crdb_proto::kv::KeyValue;
@@ -10,19 +10,11 @@ use crdb_sql_plan::physical::ScanOrder;
 use crdb_sql_runtime::kv::Batch;
 use crdb_value::Result;
 
-use super::{ScanOp, State};
+use super::{Pass, ScanOp, State};
 use crate::ExecCtx;
 
 /// The factor by which each pass reads more rows than the one before.
 const GROWTH: u64 = 4;
-
-/// The state of one pass.
-pub(super) struct Pass {
-    /// The number of keys that it reads of each span.
-    rows: u64,
-    /// The remainders of the spans that had more.
-    unfinished: Vec<Span>,
-}
 
 impl Pass {
     fn new(ctx: &ExecCtx<'_>, rows: u64) -> Option<Box<Self>> {
@@ -32,7 +24,7 @@ impl Pass {
 
 impl ScanOp<'_> {
     /// Makes a scan that has not started read in passes, and returns whether it does. The caller
-    /// must then call [`Self::resume`] at each end, or [`Self::end_passes`].
+    /// must then call [`Self::next_pass`] at each end, or [`Self::end_passes`].
     pub(crate) fn begin_passes(&mut self, ctx: &ExecCtx<'_>) -> bool {
         let scan = self.scan;
         // The scan cache takes the end of a scan for that of its spans.
@@ -56,7 +48,7 @@ impl ScanOp<'_> {
     }
 
     /// Starts the next pass, over the spans of the keys that are still in the scan's slot.
-    pub(crate) fn resume(&mut self, ctx: &ExecCtx<'_>) -> Result<()> {
+    pub(crate) fn next_pass(&mut self, ctx: &ExecCtx<'_>) -> Result<()> {
         let Some(pass) = self.pass.take() else { return Ok(()) };
         let Pass { rows, mut unfinished } = *pass;
         let lanes = self.scan.spans(&ctx.eval())?.groups.into_iter().flatten();

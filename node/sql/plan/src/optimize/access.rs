@@ -7,9 +7,9 @@ use crdb_sql_expr::{CmpOp, Expr, SortKey};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::cost::{
-    BUFFER, Cost, KEYS_PER_ROUND_TRIP, LOCAL_ROUND_TRIP, LOCK, REMOTE_ROUND_TRIP, SEEK, float,
+    BUFFER, Cost, KEYS_PER_ROUND_TRIP, LOCAL_ROUND_TRIP, LOCK, LOOKUP_SHARE, REMOTE_ROUND_TRIP,
+    SEEK, float,
 };
-use super::lookup_fallback::LOOKUP_SHARE;
 use super::operators::without_rows;
 use super::optimizer::Optimizer;
 use super::order::{OrderKey, RowOrder};

@@ -19,6 +19,9 @@ pub(super) const LOCAL_ROUND_TRIP: f64 = 20.0;
 pub(super) const REMOTE_ROUND_TRIP: f64 = 2000.0;
 /// The assumed number of keys that share a round trip.
 pub(super) const KEYS_PER_ROUND_TRIP: f64 = 512.0;
+/// The share of a side's cost that the lookups which replace it may have. It is below 1, because
+/// the keys may have more matches than the average.
+pub(super) const LOOKUP_SHARE: f64 = 0.5;
 
 /// An estimated cost.
 #[derive(Clone, Copy, Debug, Default)]

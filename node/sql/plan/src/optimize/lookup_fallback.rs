@@ -4,7 +4,7 @@ use crdb_sql_expr::SortKey;
 use crdb_value::Result;
 
 use super::cardinality::column_of;
-use super::cost::{BUFFER, SEEK, count};
+use super::cost::{BUFFER, LOOKUP_SHARE, SEEK, count};
 use super::graph::Step;
 use super::order::{OrderKey, RowOrder};
 use super::planned::{Goal, Planned};
@@ -12,10 +12,6 @@ use super::search::{MatchSource, Search, Start, Variant};
 use super::selectivity::estimate_of;
 use crate::logical::scalar::{columns_of, reads};
 use crate::physical::{JoinKind, LookupFallback, SkewedKeys};
-
-/// The share of a side's cost that the lookups which replace it may have. It is below 1, because
-/// the keys may have more matches than the average.
-pub(super) const LOOKUP_SHARE: f64 = 0.5;
 
 impl Search<'_, '_, '_> {
     /// Returns the lookups that can replace `whole`, the plan for all rows of an input, in the step
