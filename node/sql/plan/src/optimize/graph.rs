@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use crdb_sql_expr::{CmpOp, Expr};
+use crdb_sql_expr::{CmpOp, Expr, SrfKind};
 use crdb_value::stack::maybe_grow;
 
 use super::cardinality::column_of;
@@ -114,6 +114,19 @@ pub(super) struct Graph<'n> {
     pub(super) classes: Vec<Vec<&'n Expr>>,
 }
 
+/// Whether the values of an outer row can make a LATERAL input fail.
+fn may_fail_for_a_row(node: &Node) -> bool {
+    let is_safe = |(_, kind, args): &(_, SrfKind, Vec<Expr>)| {
+        *kind == SrfKind::Unnest || *kind == SrfKind::Series && args.len() == 2
+    };
+    node.any(&mut |node| {
+        let mut fails = !node.items().is_empty()
+            || matches!(node, Node::Unary(Op::ProjectSet(calls), _) if !calls.iter().all(is_safe));
+        node.each_expr(&mut |e| fails = fails || may_fail(e));
+        fails
+    })
+}
+
 fn is_reorderable(join: &Join) -> bool {
     let is_volatile =
         !join.conditions.iter().all(is_repeatable) || join.is_lateral && join.right.is_volatile();
@@ -157,7 +170,23 @@ impl<'n> Graph<'n> {
             graph.conditions.push(condition);
         }
         graph.derive_equalities(estimator, &written);
+        graph.guard_laterals();
         graph
+    }
+
+    /// Keeps each LATERAL input that may fail behind the earlier joins that filter its outer rows.
+    fn guard_laterals(&mut self) {
+        for (at, input) in self.inputs.iter_mut().enumerate() {
+            if !input.join.is_some_and(|it| it.is_lateral) || !may_fail_for_a_row(input.node) {
+                continue;
+            }
+            let earlier = self.conditions.iter().map(|it| it.inputs).filter(|it| it >> at == 0);
+            while let Some(linked) =
+                earlier.clone().find(|it| it & input.requires != 0 && it & !input.requires != 0)
+            {
+                input.requires |= linked;
+            }
+        }
     }
 
     fn add_input(&mut self, node: &'n Node, join: Option<&'n Join>) {

@@ -80,3 +80,31 @@ fn a_branch_of_an_index_union_obeys_the_limit_on_keys() {
     let error = block_on(run(&mut session, query)).expect_err("the list has 11 keys");
     assert_eq!(error.code, SqlState::PROGRAM_LIMIT);
 }
+
+#[test]
+fn a_lateral_item_sees_only_the_rows_that_the_earlier_joins_keep() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    let mut run = |sql: &str| block_on(rows(&mut session, sql));
+    run(r#"CREATE TABLE e (id int PRIMARY KEY, kind int, body jsonb, INDEX (kind));
+        INSERT INTO e SELECT n, n % 3, CASE WHEN n % 3 = 0 THEN '[1, 2]' ELSE '{"a": 1}' END::jsonb
+            FROM generate_series(1, 90) n;
+        CREATE TABLE s (id int PRIMARY KEY, kind int);
+        INSERT INTO s SELECT n, 0 FROM generate_series(1, 10) n;
+        CREATE TABLE k (kind int PRIMARY KEY); INSERT INTO k VALUES (0), (1), (2); ANALYZE"#);
+    for joins in [
+        "e JOIN s USING (kind)",
+        "s JOIN e USING (kind)",
+        "e JOIN k USING (kind) JOIN s ON s.kind <= k.kind AND s.kind >= k.kind",
+    ] {
+        for lateral in [
+            ", jsonb_array_elements(e.body) x",
+            "LEFT JOIN LATERAL jsonb_array_elements(e.body) x ON true",
+            ", generate_series(1, jsonb_array_length(e.body)) x",
+            ", LATERAL (SELECT FROM k LIMIT jsonb_array_length(e.body)) x",
+        ] {
+            let query = format!("SELECT count(*) FROM {joins} {lateral}");
+            assert_eq!(run(&query), ["600"], "{query}");
+        }
+    }
+}
