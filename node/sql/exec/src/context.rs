@@ -206,6 +206,17 @@ impl<'a> ExecCtx<'a> {
         Ok(fits)
     }
 
+    /// Like [`Self::try_hold`], for rows that should spill only near the statement's limit.
+    pub(super) fn try_hold_near_limit(
+        &mut self,
+        held: &mut HeldBytes,
+        bytes: usize,
+    ) -> Result<bool> {
+        let fits = held.bytes().saturating_add(bytes) <= self.limits.spill_bytes
+            && self.account.try_resize_near_limit(self.reserved().saturating_add(bytes));
+        if fits { self.hold(held, bytes).map(|()| true) } else { self.try_hold(held, bytes) }
+    }
+
     /// Appends a row to a run in temporary storage, and returns its encoded size.
     pub(super) async fn spill(
         &mut self,

@@ -138,8 +138,17 @@ impl Account {
     /// Like [`Self::resize_to`], for rows that could spill instead. Returns false if they would
     /// take the statement beyond half of its limit, or the node beyond three quarters of its own.
     pub fn try_resize_to(&mut self, held: usize) -> bool {
+        self.try_resize_within(held, self.share / 2)
+    }
+
+    /// Like [`Self::try_resize_to`], for rows that spill only near the statement's limit.
+    pub fn try_resize_near_limit(&mut self, held: usize) -> bool {
+        self.try_resize_within(held, self.share / 8 * 7)
+    }
+
+    fn try_resize_within(&mut self, held: usize, most: usize) -> bool {
         let node = &self.session.node;
-        held <= self.share / 2
+        held <= most
             && (held <= self.taken || node.used() + (held - self.taken) <= node.limit / 4 * 3)
             && self.resize_to(held).is_ok()
     }

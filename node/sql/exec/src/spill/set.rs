@@ -26,13 +26,16 @@ pub(crate) async fn collect_set(ctx: &mut ExecCtx<'_>, mut input: Op<'_>) -> Res
         for row in rows {
             ctx.yield_budget.spend().await?;
             let (bytes, has_null) = (row_memory(&row), row.iter().any(Datum::is_null));
+            // Only rows in memory can be compared with one that is partly NULL.
+            let try_hold =
+                if row.len() > 1 { ExecCtx::try_hold_near_limit } else { ExecCtx::try_hold };
             if let Some(sorter) = sorter.as_mut().filter(|_| !has_null) {
                 set.widen_extremes(&row);
                 sorter.push(ctx, hasher.hash_one(row.as_slice()), row).await?;
             } else if !set.push(row) {
             } else if has_null {
                 ctx.reserve_memory(bytes)?;
-            } else if !ctx.try_hold(&mut held, bytes)? {
+            } else if !try_hold(ctx, &mut held, bytes)? {
                 let sorter = sorter.insert(Sorter::new(&[], None));
                 held = HeldBytes::default();
                 for row in set.take_set() {

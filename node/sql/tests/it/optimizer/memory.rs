@@ -62,3 +62,15 @@ fn a_write_holds_a_row_once_however_many_matches_it_has() {
         assert_eq!(block_on(rows(&mut session, "SELECT count(*), sum(n) FROM t")), [expected]);
     }
 }
+
+#[test]
+fn a_row_that_is_partly_null_is_compared_with_a_subquery_that_fits_the_limit() {
+    let small = Limits { memory_bytes: 4 << 20, batch_rows: 100, ..Limits::default() };
+    let cluster = Cluster::with(1, (small, crdb_kv::Limits::default()), |local| local);
+    let mut session = cluster.session(0);
+    // The subquery takes about two thirds of the limit.
+    let query =
+        "SELECT (k, s) IN (SELECT n, lpad(n::text, 1000, 'x') FROM generate_series(1, 2400) n)
+        FROM (VALUES (NULL::int, 'a'), (7, NULL), (7, lpad('7', 1000, 'x'))) v (k, s)";
+    assert_eq!(block_on(rows(&mut session, query)), ["f", "NULL", "t"]);
+}
