@@ -297,7 +297,7 @@ impl Node {
             Op::Apply(items) => items.is_empty(),
             Op::Sort(keys) => keys.is_empty(),
             Op::Scope(numbers) => numbers.is_empty(),
-            Op::Lock(locking) => locking.scans.is_empty() || self.is_filtered_scan(),
+            Op::Lock(locking) => locking.scans.is_empty(),
             Op::Limit { limit, offset } => limit.is_none() && offset.is_none(),
             _ => false,
         };
@@ -305,7 +305,7 @@ impl Node {
     }
 
     /// Whether the tree is one scan with its conditions and its select list.
-    fn is_filtered_scan(&self) -> bool {
+    pub(crate) fn is_filtered_scan(&self) -> bool {
         let mut node = self;
         while let Self::Unary(Op::Filter(_) | Op::Compute(_), input) = node {
             node = input;

@@ -62,6 +62,11 @@ impl Node {
         self.any(&mut |node| matches!(node, Self::Scan(scan) if scan.source.lock.is_some()))
     }
 
+    /// Whether the tree has a locking clause of its own, unlike the scans that an outer one locks.
+    pub(crate) fn has_locking_clause(&self) -> bool {
+        self.any(&mut |node| matches!(node, Self::Unary(Op::Lock(_), _)))
+    }
+
     /// Whether the tree reads a virtual table or a SHOW. Those are narrowed to few objects only by
     /// the conditions and joins as they are written.
     pub(crate) fn has_virtual_table(&self) -> bool {

@@ -11,6 +11,7 @@ use crdb_value::stack::maybe_grow;
 
 use super::cost::{Cost, LOCAL_ROUND_TRIP, SEEK};
 use super::optimizer::Optimizer;
+use super::order::RowOrder;
 use super::planned::{Goal, Planned, position};
 use crate::logical::scalar::add_columns;
 use crate::logical::{ColumnSet, Locking, Node, TableScan};
@@ -91,12 +92,33 @@ fn is_excess(scan: &Scan, dropped: Dropped, is_keyed: bool) -> bool {
 }
 
 impl Optimizer<'_> {
+    /// Plans a query with a locking clause. Its own ORDER BY is in `input`. The order of an outer
+    /// query is neither pursued nor provided, or a LIMIT there would leave rows unlocked.
     pub(super) fn lock(
         &mut self,
         locking: &Locking,
         input: &Node,
         goal: Goal<'_>,
     ) -> Result<Planned> {
+        let planned = self.place_locks(locking, input, goal.with_keys(|_| false))?;
+        Ok(Planned { order: RowOrder::default(), ..planned })
+    }
+
+    /// Plans an input of a join. A join narrows a bare scan to its keys, but a subquery with a
+    /// locking clause must also lock its rows that have no match.
+    pub(super) fn join_input(&mut self, node: &Node, goal: Goal<'_>) -> Result<Planned> {
+        let planned = self.plan(node, goal)?;
+        if !matches!(planned.plan, Plan::Scan(_)) || !node.has_locking_clause() {
+            return Ok(planned);
+        }
+        let exprs = (0..planned.layout.len()).map(Expr::Column).collect();
+        Ok(planned.then(0.0, |input| Plan::Project { input, exprs }))
+    }
+
+    fn place_locks(&mut self, locking: &Locking, input: &Node, goal: Goal<'_>) -> Result<Planned> {
+        if input.is_filtered_scan() {
+            return self.plan(input, goal);
+        }
         // Without the effort for two plans, all locks are deferred.
         let mut excess = None;
         if self.may_explore() {

@@ -106,7 +106,7 @@ impl Optimizer<'_> {
         }
         let is_lateral = |input: &Input<'_>| input.join.is_some_and(|it| it.is_lateral);
         let whole = graph.inputs.iter().map(|it| {
-            (!is_lateral(it)).then(|| self.plan(it.node, Goal::all(&needed))).transpose()
+            (!is_lateral(it)).then(|| self.join_input(it.node, Goal::all(&needed))).transpose()
         });
         let whole = whole.collect::<Result<_>>()?;
         let mut search = Search {
@@ -212,7 +212,7 @@ impl Search<'_, '_, '_> {
         let Some(join) = input.join else {
             return match self.whole.get(at).filter(|_| is_whole) {
                 Some(planned) => Ok(planned.clone()),
-                None => self.optimizer.plan(input.node, goal).map(Some),
+                None => self.optimizer.join_input(input.node, goal).map(Some),
             };
         };
         let own = self.graph.conditions.iter().filter(|it| it.owner == Some(at));
@@ -443,6 +443,7 @@ impl Search<'_, '_, '_> {
         let runs_once = node.is_volatile()
             || node.has_virtual_table()
             || node.has_locks() && has_limit()
+            || node.has_locking_clause()
             || !conditions.iter().all(is_repeatable);
         let is_fit = has_table && !runs_once;
         let mut node = is_fit.then(|| node.clone())?;

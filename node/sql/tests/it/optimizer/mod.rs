@@ -7,6 +7,7 @@ mod generator;
 mod guards;
 mod index_expressions;
 mod limit_fallback;
+mod locking_subqueries;
 mod lookup_fallback;
 mod memory;
 mod missing_statistics;
