@@ -201,7 +201,11 @@ impl Search<'_, '_, '_> {
             .filter_map(|it| it.key_for(start.input))
             .filter(|key| [key.left.0, key.right.0].contains(&&first.expr))
             .filter(|key| may_drive(key.left.1.inputs))
-            .map(|key| 1.0 - key.left.1.distinct / key.right.1.distinct.max(1.0));
+            .map(|key| {
+                let other = self.graph.inputs.get(key.left.1.inputs.trailing_zeros() as usize);
+                let kept = key.left.1.distinct.min(other.map_or(f64::INFINITY, |it| it.rows));
+                1.0 - kept / key.right.1.distinct.max(1.0)
+            });
         CLUSTERED_SHARE * whole.cost.work * unmatched.fold(0.0, f64::max)
     }
 

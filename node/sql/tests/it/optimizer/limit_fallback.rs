@@ -248,3 +248,17 @@ fn a_correlated_subquery_without_a_match_does_not_scan_its_table() {
         assert!(total(&plan, "rows read") <= most, "{test}: {plan:#?}");
     }
 }
+
+#[test]
+fn a_filtered_parent_drives_a_join_in_the_order_of_its_key() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    let mut run = |sql: &str| block_on(rows(&mut session, sql));
+    run("CREATE TABLE a (id int PRIMARY KEY, is_new bool);
+         INSERT INTO a SELECT n, n > 200 FROM generate_series(1, 300) n;
+         CREATE TABLE x (id int PRIMARY KEY, src int, INDEX (src));
+         INSERT INTO x SELECT n, n % 199 + 1 FROM generate_series(1, 8000) n; ANALYZE");
+    let query = "SELECT * FROM a JOIN x ON src = a.id WHERE is_new ORDER BY a.id DESC LIMIT 1";
+    let plan = run(&format!("EXPLAIN ANALYZE {query}"));
+    assert!(total(&plan, "rows read") <= 400, "{plan:#?}");
+}
