@@ -14,8 +14,9 @@ use super::optimizer::Optimizer;
 use super::order::RowOrder;
 use super::planned::{Goal, Planned, position};
 use crate::logical::scalar::add_columns;
-use crate::logical::{ColumnSet, Locking, Node, TableScan};
+use crate::logical::{ColumnSet, Locking, Node, Op, TableScan};
 use crate::physical::{Join, JoinKind, JoinStrategy, KeyLookup, LockTarget, LockWait, Plan, Scan};
+use crate::rewrite::Pushdown;
 
 /// The rows of an operator that do not reach the result.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,8 +117,20 @@ impl Optimizer<'_> {
     }
 
     fn place_locks(&mut self, locking: &Locking, input: &Node, goal: Goal<'_>) -> Result<Planned> {
-        if input.is_filtered_scan() {
+        if input.is_filtered_scan() && self.settings.is_enabled {
             return self.plan(input, goal);
+        }
+        // Even without rewrites, the conditions must reach the scan, or it would lock all rows.
+        if input.is_filtered_scan() {
+            let mut input = input.clone();
+            input.rewrite_up(&mut |node| {
+                if let Node::Unary(Op::Filter(conditions), below) = node {
+                    let pushdown = Pushdown::new(self.estimator.first_key_slot);
+                    pushdown.push(below, std::mem::take(conditions));
+                    *node = std::mem::take(&mut **below);
+                }
+            });
+            return self.plan(&input, goal);
         }
         // Without the effort for two plans, all locks are deferred.
         let mut excess = None;
