@@ -66,7 +66,7 @@ impl Optimizer<'_> {
     /// Returns the plan for the input of a LIMIT, with a fallback for a wrong estimate.
     pub(super) fn with_fallback(
         &mut self,
-        planned: Planned,
+        mut planned: Planned,
         input: &Node,
         goal: Goal<'_>,
     ) -> Result<(Planned, Option<Box<LimitFallback>>)> {
@@ -76,15 +76,18 @@ impl Optimizer<'_> {
         }
         let second = match planned.plan.driving_scan() {
             Some(scan) if goal.fraction < 1.0 => self.all_matches((&planned, scan), input, goal)?,
-            None if input.is_sorted() && self.outer.is_empty() => {
-                self.ordered_scan(&planned, input, goal)?
-            }
+            None if input.is_sorted() => self.ordered_scan(&planned, input, goal)?,
             _ => None,
         };
-        let Some((second, after, kind)) = second else { return Ok((planned, None)) };
+        let Some((mut second, mut after, mut kind)) = second else { return Ok((planned, None)) };
         // Some outer rows have no match, and each of them would spend the budget.
-        if self.is_repeated && after / PROBE_MARGIN <= self.early_budget(&planned) {
-            return Ok((second, None));
+        if self.is_repeated
+            && matches!(kind, FallbackKind::AllMatches(_))
+            && after / PROBE_MARGIN <= self.early_budget(&planned)
+        {
+            std::mem::swap(&mut planned, &mut second);
+            (after, kind) =
+                (self.full_budget(&planned), FallbackKind::OrderedScan { head_start: None });
         }
         // The two plans may differ in any order beyond that of the query.
         let planned = Planned { order: RowOrder::default(), ..planned.narrowed(goal.needed) };
@@ -96,6 +99,12 @@ impl Optimizer<'_> {
     fn early_budget(&self, first: &Planned) -> usize {
         let least = self.settings.limits.limit_fallback_rows_min;
         count(first.cost.work).saturating_mul(PROBE_MARGIN).max(least)
+    }
+
+    /// Returns the number of rows within which a plan ends if its estimate holds. A row costs at
+    /// least 1.
+    fn full_budget(&self, plan: &Planned) -> usize {
+        count(plan.cost.total()).max(self.settings.limits.limit_fallback_rows_min)
     }
 
     /// Plans all rows, if the `scan` of the first plan drops most of its rows, and they cost less
@@ -131,8 +140,7 @@ impl Optimizer<'_> {
         goal: Goal<'_>,
     ) -> Result<Option<SecondPlan>> {
         let least = self.settings.limits.limit_fallback_rows_min;
-        // A row costs at least 1, so the plan ends within this budget if its estimate holds.
-        let after = count(first.cost.total()).max(least);
+        let after = self.full_budget(first);
         let is_large = |it: &Node| matches!(it, Node::Scan(scan) if count(table_rows(&scan.source.table)) > after);
         if !input.any(&mut |it| is_large(it)) || input.has_virtual_table() {
             return Ok(None);
@@ -143,7 +151,8 @@ impl Optimizer<'_> {
         let ordered = ordered?;
         let Some(scan) = ordered.plan.driving_scan() else { return Ok(None) };
         // It would be the first plan, but for the risk of clustered matches.
-        let is_promising = scan.estimated_keys * goal.fraction < first.cost.work;
+        let is_promising =
+            !self.is_repeated && scan.estimated_keys * goal.fraction < first.cost.work;
         let head_start = count(HEAD_START_SHARE * first.cost.work / ROW_READ);
         let head_start = Some(head_start).filter(|it| is_promising && *it >= least);
         Ok(Some((ordered, after, FallbackKind::OrderedScan { head_start })))

@@ -262,3 +262,21 @@ fn a_filtered_parent_drives_a_join_in_the_order_of_its_key() {
     let plan = run(&format!("EXPLAIN ANALYZE {query}"));
     assert!(total(&plan, "rows read") <= 400, "{plan:#?}");
 }
+
+#[test]
+fn a_correlated_subquery_does_not_sort_all_rows_of_a_large_tenant() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    let mut run = |sql: &str| block_on(rows(&mut session, sql));
+    run("CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a SELECT generate_series(1, 300);
+         CREATE TABLE x (id int PRIMARY KEY, few int, many int, v int, INDEX (few), INDEX (many));
+         INSERT INTO x SELECT n, n % 2 * (n % 59) + 1, n % 2 * (n % 293) + 1, n
+             FROM generate_series(1, 8000) n; ANALYZE");
+    for key in ["few", "many"] {
+        let first = format!("SELECT v FROM x WHERE {key} = a.id ORDER BY id LIMIT 1");
+        let query = format!("SELECT ({first}) FROM a WHERE id IN (1, 4, 300) ORDER BY id");
+        assert_eq!(run(&query), ["2", "3", "NULL"], "{query}");
+        let plan = run(&format!("EXPLAIN ANALYZE {query}"));
+        assert!(total(&plan, "rows read") <= 2500, "{plan:#?}");
+    }
+}
