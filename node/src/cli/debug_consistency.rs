@@ -11,7 +11,7 @@ use crdb_shell::render::{Cell, Column, Format, render};
 use tonic::Code;
 
 use super::failure::Failure;
-use super::output::{print, print_error};
+use super::output::{print_error, write_stdout};
 use super::{client, values};
 
 /// The exit code if replicas differ or are damaged.
@@ -71,7 +71,7 @@ pub(super) async fn run(args: &CheckConsistencyArgs) -> Result<ExitCode, Failure
             }
         }
     }
-    print(&table(client::format_or_default(args.format), &reports))?;
+    write_stdout(&table(client::format_or_default(args.format), &reports))?;
     summarize(&reports)
 }
 

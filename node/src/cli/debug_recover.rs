@@ -14,7 +14,7 @@ use crdb_server::recovery::{
 };
 
 use super::failure::Failure;
-use super::output::{print, print_error, wall_clock};
+use super::output::{print, print_error, wall_clock, write_stdout};
 use super::values::parse_store;
 use super::{client, limits};
 
@@ -216,7 +216,7 @@ fn apply(
     if is_pending {
         probe.check(plan)?;
     }
-    print(&plan.report())?;
+    write_stdout(&plan.report())?;
     if confirmation.dry_run {
         return Ok(ExitCode::SUCCESS);
     }
@@ -225,16 +225,19 @@ fn apply(
         // A node may have returned while the question was open.
         probe.check(plan)?;
     }
-    print("\n")?;
+    write_stdout("\n")?;
     for (store, check) in stores.iter_mut().zip(checks) {
         store.apply(plan)?;
         let when = if check == Applicability::Applied { "was already" } else { "is" };
-        print(&format!("The plan {when} applied to {}.\n", store.node()))?;
+        write_stdout(&format!("The plan {when} applied to {}.\n", store.node()))?;
     }
     let others = plan.survivors().filter(|node| stores.iter().all(|store| store.node() != *node));
     let others: Vec<String> = others.map(|node| node.to_string()).collect();
     if !others.is_empty() {
-        print(&format!("It must also be applied to {} before any start.\n", others.join(", ")))?;
+        write_stdout(&format!(
+            "It must also be applied to {} before any start.\n",
+            others.join(", ")
+        ))?;
     }
     print("Start the survivors, then add new nodes: the recovered ranges have one replica.\n")
 }

@@ -29,7 +29,7 @@ use super::decommission_progress::format_progress;
 use super::failure::Failure;
 use super::node_name::{NodeName, id};
 use super::node_status::membership_name;
-use super::output::{print, print_error};
+use super::output::{print, print_error, write_stdout};
 use super::{client, drain};
 
 /// The initial interval between progress polls; it doubles while no replica moves.
@@ -250,9 +250,9 @@ impl DecommissionClient {
         &self,
         rows: &[NodeDeparture],
         checked: Option<&DecommissionPreflightResponse>,
-    ) -> Result<ExitCode, Failure> {
+    ) -> Result<(), Failure> {
         print_error("\n");
-        print(&table(self.format, rows, checked))
+        write_stdout(&table(self.format, rows, checked))
     }
 }
 
@@ -281,7 +281,7 @@ pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Fa
         if args.dry_run || refused {
             let printed = session.print(&session.progress().await?, checked.as_ref());
             let found = checked.filter(|_| refused);
-            return found.map_or(printed, |found| {
+            return found.map_or(printed.map(|()| ExitCode::SUCCESS), |found| {
                 print_error(&format!("\n{}\n", format_blockers(&found)));
                 Err(Failure::new("Cannot decommission nodes."))
             });
@@ -408,7 +408,8 @@ pub(crate) async fn recommission(args: &RecommissionArgs) -> Result<ExitCode, Fa
         )));
     }
     session.change(Membership::Active, None).await.map_err(|status| session.failure(&status))?;
-    session.print(&session.progress().await?, None)
+    session.print(&session.progress().await?, None)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Renders the nodes as a table, with the preflight results if there are any.

@@ -8,14 +8,19 @@ use crdb_keys::Timestamp;
 
 use super::failure::Failure;
 
-/// Prints a command's result on stdout. A closed pipe is not an error.
-pub(crate) fn print(text: &str) -> Result<ExitCode, Failure> {
+/// Prints text on stdout. A closed pipe is not an error.
+pub(crate) fn write_stdout(text: &str) -> Result<(), Failure> {
     match std::io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
             Err(Failure::new(format!("cannot write to stdout: {error}")))
         }
-        _ => Ok(ExitCode::SUCCESS),
+        _ => Ok(()),
     }
+}
+
+/// Prints the last output of a command that has succeeded, and returns its exit code.
+pub(crate) fn print(text: &str) -> Result<ExitCode, Failure> {
+    write_stdout(text).map(|()| ExitCode::SUCCESS)
 }
 
 /// Prints text on stderr.

@@ -13,7 +13,7 @@ use crate::cluster::{self, ClusterHandle};
 use crate::edit;
 use crate::failure::Failure;
 use crate::flags::ChangeFlags;
-use crate::output::{self, Output, print};
+use crate::output::{self, Output, print, write_stdout};
 use crate::progress::{self, Progress};
 
 /// A planned change of the spec.
@@ -86,7 +86,7 @@ pub(crate) async fn apply(
     .await?;
     if change_flags.dry_run {
         let lines = first.operations.iter().map(|it| format!("would {}\n", describe(it)));
-        print(&lines.collect::<String>())?;
+        write_stdout(&lines.collect::<String>())?;
     }
     Ok(())
 }

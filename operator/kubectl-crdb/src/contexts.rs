@@ -17,7 +17,7 @@ use crate::change::{self, Change};
 use crate::cluster::{self, ClusterHandle};
 use crate::failure::{Failure, api_message};
 use crate::flags::{ChangeFlags, GlobalFlags};
-use crate::output::{self, Output, print};
+use crate::output::{self, Output, print, write_stdout};
 use crate::progress::{self, Progress};
 use crate::site_status::{self, site_of};
 use crate::{client, edit};
@@ -261,7 +261,7 @@ pub(crate) async fn watch(
             let each = futures::future::join_all(each).await;
             let all = combine(clusters(handles).into_iter().zip(each));
             if matches!(flags.output, Output::Table | Output::Wide) {
-                print(&progress::redraw_output(&shown, &all.lines, terminal))?;
+                write_stdout(&progress::redraw_output(&shown, &all.lines, terminal))?;
             }
             if let Some(result) = all.result {
                 return result;

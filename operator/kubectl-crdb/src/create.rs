@@ -16,7 +16,7 @@ use crate::client::connect;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
 use crate::infrastructure::{self, Zone, class_names, default_class, follows_the_pod};
-use crate::output::{self, note, print, warn};
+use crate::output::{self, note, print, warn, write_stdout};
 use crate::resize::{Size, size};
 
 /// The number of zones that are used unless the user names them: one for each replica.
@@ -136,7 +136,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &CreateArgs) -> Result<ExitC
         Failure::request("create the cluster", &error)
             .hint("'kubectl crdb doctor' checks the set-up")
     })?;
-    print(&format!("crdbcluster.{}/{} created\n", crdb_api::GROUP, args.name))?;
+    write_stdout(&format!("crdbcluster.{}/{} created\n", crdb_api::GROUP, args.name))?;
     note(&format!("follow it with 'kubectl crdb status {} -n {namespace} --watch'", args.name));
     Ok(ExitCode::SUCCESS)
 }

@@ -15,7 +15,7 @@ use crate::edit::{confirm, patch};
 use crate::failure::Failure;
 use crate::flags::{ChangeFlags, GlobalFlags, NodesToChange};
 use crate::nodes::{find_node, id_of, label};
-use crate::output::{self, Output, print};
+use crate::output::{self, Output, print, write_stdout};
 use crate::preflight;
 use crate::progress::{self, Progress};
 
@@ -67,7 +67,7 @@ pub(crate) async fn run(
     }
     text.push_str(&preflight::judge(&handle, &leaving).await?);
     if matches!(change_flags.output, Output::Table | Output::Wide) {
-        print(&text)?;
+        write_stdout(&text)?;
     }
     let labels = labels(&handle.cluster, &ids);
     let question = match args.replace {

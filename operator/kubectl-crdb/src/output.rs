@@ -78,13 +78,18 @@ pub(crate) fn yaml(value: &impl Serialize) -> Result<String, Failure> {
 }
 
 /// Prints text to standard output. A broken pipe is not an error.
-pub(crate) fn print(text: &str) -> Result<ExitCode, Failure> {
+pub(crate) fn write_stdout(text: &str) -> Result<(), Failure> {
     match std::io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
             Err(Failure::new(format!("cannot print: {error}")))
         }
-        _ => Ok(ExitCode::SUCCESS),
+        _ => Ok(()),
     }
+}
+
+/// Prints the last output of a command that has succeeded, and returns its exit code.
+pub(crate) fn print(text: &str) -> Result<ExitCode, Failure> {
+    write_stdout(text).map(|()| ExitCode::SUCCESS)
 }
 
 /// Prints a warning to standard error.

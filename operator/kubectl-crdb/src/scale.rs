@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
 use crate::flags::{ChangeFlags, GlobalFlags};
-use crate::output::{self, Output, print};
+use crate::output::{self, Output, print, write_stdout};
 use crate::progress::{self, Progress};
 use crate::{cluster, decommission, nodes, preflight};
 
@@ -40,7 +40,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &ScaleArgs) -> Result<ExitCo
         None => String::new(),
     };
     if matches!(change_flags.output, Output::Table | Output::Wide) {
-        print(&verdict)?;
+        write_stdout(&verdict)?;
     }
     confirm(&prompt, change_flags)?;
     patch(&mut handle, change_flags, "pools", |cluster| resize_patch(cluster, pools)).await?;

@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use crate::cluster::ClusterHandle;
 use crate::failure::{Failure, causes};
 use crate::flags::duration;
-use crate::output::{self, Output, print, warn};
+use crate::output::{self, Output, print, warn, write_stdout};
 use crate::progress::{Progress, percent_bar, redraw_output};
 use crate::style;
 
@@ -77,7 +77,10 @@ where
     let name = format!("{}.{}/{}", K::kind(&()).to_lowercase(), crdb_api::GROUP, object.name_any());
     let shows = matches!(flags.output, Output::Table | Output::Wide);
     if shows {
-        print(&format!("{name} created{}\n", if flags.dry_run { " (dry run)" } else { "" }))?;
+        write_stdout(&format!(
+            "{name} created{}\n",
+            if flags.dry_run { " (dry run)" } else { "" }
+        ))?;
     }
     if flags.wait && !flags.dry_run {
         let (limit, following) = (flags.timeout.unwrap_or(Duration::MAX), object.name_any());

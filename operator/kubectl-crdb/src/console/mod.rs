@@ -26,7 +26,7 @@ use self::upstream::{Link, Upstream};
 use crate::cluster;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
-use crate::output::{note, print};
+use crate::output::{note, write_stdout};
 
 /// The maximum size of a request's body. Only a login has one.
 const REQUEST_BYTES_MAX: usize = 64 << 10;
@@ -51,7 +51,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &ConsoleArgs) -> Result<Exit
     let failed = |error| Failure::new(format!("cannot listen on port {}: {error}", args.port));
     let listener = TcpListener::bind(("127.0.0.1", args.port)).await.map_err(failed)?;
     let gate = Arc::new(Gate::new(listener.local_addr().map_err(failed)?.port()));
-    print(&format!("{}\n", gate.url()))?;
+    write_stdout(&format!("{}\n", gate.url()))?;
     note(&format!("Forwarding the console of cluster {name}. Press Ctrl-C to stop."));
     let mut tasks = JoinSet::new();
     if !args.no_browser {

@@ -13,7 +13,7 @@ use crate::client::connect;
 use crate::contexts::ContextFlags;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
-use crate::output::{ListFlags, Output, print};
+use crate::output::{ListFlags, Output, write_stdout};
 
 /// Flags of `doctor`.
 #[derive(Debug, Clone, clap::Args)]
@@ -33,7 +33,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &DoctorArgs) -> Result<ExitC
     } else {
         Box::pin(sites::all(global, &args.sites)).await
     };
-    print(&match listing.output {
+    write_stdout(&match listing.output {
         Output::Table | Output::Wide => findings.iter().map(lines).collect(),
         _ => listing.render(&findings, &[], |finding| vec![finding.check.to_owned()])?,
     })?;

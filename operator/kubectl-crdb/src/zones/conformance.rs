@@ -16,7 +16,7 @@ use super::declarations::Declarations;
 use super::selection::Selection;
 use crate::cluster::ClusterHandle;
 use crate::failure::Failure;
-use crate::output::{self, Output, print};
+use crate::output::{self, Output, write_stdout};
 use crate::{style, tunnel};
 
 /// Runs `zones conformance`.
@@ -39,7 +39,7 @@ pub(super) async fn run(
             .hint("omit --target to see the zone that it inherits from"));
     }
     let doubts = PlacementDoubts { ineffective, ..PlacementDoubts::of(&handle.cluster) };
-    print(&match selection.listing.output {
+    write_stdout(&match selection.listing.output {
         Output::Json => output::json(&document(&report, &doubts))?,
         Output::Yaml => output::yaml(&document(&report, &doubts))?,
         Output::Name => report.zones.iter().map(|zone| format!("{}\n", zone.name)).collect(),
