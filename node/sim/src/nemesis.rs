@@ -282,7 +282,7 @@ impl World {
 
     fn transfer(&mut self, target: usize) {
         let Some(range_id) = self.random_range() else { return };
-        let target = Some(store_id(target)).filter(|_| self.rng.chance(80));
+        let target = self.rng.chance(80).then(|| store_id(target));
         for index in 0..self.nodes.len() {
             let input = crdb_raftstore::Input::TransferLease { range_id, target };
             self.schedule_after(0, Event::Input { to: index, input: Box::new(input) });
@@ -310,7 +310,7 @@ impl World {
     pub(crate) fn split_range(&mut self) {
         let Some(key) = self.random_key() else { return };
         let new_range_id = 100 + self.runtime.unique_number();
-        let sticky_until = Some(Timestamp::MAX.into()).filter(|_| self.rng.chance(50));
+        let sticky_until = self.rng.chance(50).then(|| Timestamp::MAX.into());
         self.send_admin_request(request::Kind::Split(SplitRequest {
             key,
             new_range_id,

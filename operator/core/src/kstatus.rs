@@ -62,7 +62,7 @@ pub(crate) fn note_progress(list: &mut [Condition], time: &Time) {
 }
 
 fn wait_start(condition: &Condition) -> Option<Time> {
-    let text = Some(&condition.message).filter(|_| is_kstatus(condition))?;
+    let text = is_kstatus(condition).then_some(&condition.message)?;
     let text = text.strip_prefix(WAITING).or_else(|| text.strip_prefix(OVERDUE))?;
     text.split_once(": ")?.0.parse().ok().map(Time)
 }

@@ -51,7 +51,7 @@ async fn start(regions: &[&str]) -> Result<TestCluster> {
 /// Runs statements until it is dropped. They may fail, because nodes do.
 async fn load(node: &Node) -> Result<()> {
     let client = node.connect().await?;
-    for at in 0_u64.. {
+    for at in 0..u64::MAX {
         for statement in [
             format!("SELECT customer FROM shop.orders WHERE id = {}", at * 7 % 2400),
             format!("SELECT id FROM shop.orders WHERE customer = {} LIMIT 5", at % 2000),

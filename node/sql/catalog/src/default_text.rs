@@ -24,7 +24,7 @@ impl CatalogData {
         let (mut rest, mut text) = (column.shown_default()?, String::new());
         while let Some((before, written, after)) = next_literal(rest) {
             // The first argument of nextval, currval or setval.
-            let name = Some(written.replace("''", "'")).filter(|_| before.ends_with("val("));
+            let name = before.ends_with("val(").then(|| written.replace("''", "'"));
             let sequence = name.and_then(|name| self.bound_sequence(&column.sequences, &name));
             text += before;
             text += &sequence.map_or_else(

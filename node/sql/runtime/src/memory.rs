@@ -40,7 +40,7 @@ impl NodeMemory {
     /// Reserves bytes, and returns false if that would exceed the limit.
     fn try_reserve(&self, bytes: usize) -> bool {
         let taken = |used: usize| used.checked_add(bytes).filter(|used| *used <= self.limit);
-        self.used.fetch_update(Ordering::AcqRel, Ordering::Relaxed, taken).is_ok()
+        self.used.try_update(Ordering::AcqRel, Ordering::Relaxed, taken).is_ok()
     }
 }
 

@@ -98,7 +98,6 @@ impl RemainingRows {
 
     /// Returns a future that completes with the error when the statement times out. The task that
     /// waits for the client to receive rows must watch it.
-    #[must_use]
     pub fn wait_for_timeout(&self) -> BoxFuture<'static, SqlError> {
         match &self.clock {
             Some(clock) => clock.expired(),

@@ -61,7 +61,7 @@ impl TempSpace {
     pub(super) async fn write(self: &Arc<Self>, bytes: Vec<u8>) -> Result<Block> {
         let size = bytes.len() as u64;
         let add = |current: u64| current.checked_add(size).filter(|sum| *sum <= self.limit);
-        if self.current.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+        if self.current.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
             return Err(limit_exceeded(self.limit));
         }
         let reservation = Reservation { space: Arc::clone(self), size };
