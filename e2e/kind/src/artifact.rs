@@ -164,7 +164,7 @@ fn build_pause(out: &Path) -> Result<()> {
     let source = out.join("pause.c");
     fs::write(&source, PAUSE_SOURCE)?;
     Cmd::new("gcc")
-        .words("-Os -static -s -Wall -Werror -o")
+        .words("-std=c23 -Os -static -s -Wall -Werror -o")
         .path(&out.join("pause"))
         .path(&source)
         .run()

@@ -35,8 +35,8 @@ struct ToolChain {
 
 const PYTHON: ToolChain = ToolChain {
     dir: "python",
-    install: "python3 -m pip install --no-compile --target . --requirement requirements.txt",
-    start: "python3 clients.py",
+    install: r#""$PYTHON" -m pip install --no-compile --target . --requirement requirements.txt"#,
+    start: r#""$PYTHON" clients.py"#,
 };
 const NODE: ToolChain = ToolChain {
     dir: "node",
@@ -63,6 +63,13 @@ const SQLX: ToolChain = ToolChain {
     start: "target/debug/client",
 };
 
+/// Returns the interpreter that `.python-version` selects, for commands that run outside the
+/// checkout.
+fn python() -> Result<String> {
+    let query = Cmd::new("python3").args_of(&["-c", "import sys; print(sys.executable)"]);
+    Ok(query.dir(Path::new(env!("CARGO_MANIFEST_DIR"))).output()?.trim().to_owned())
+}
+
 impl ToolChain {
     fn installed(&self) -> Result<PathBuf> {
         let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(self.dir);
@@ -72,12 +79,15 @@ impl ToolChain {
             files.push((entry.file_name(), fs::read(entry.path())?));
         }
         files.sort();
-        let key = Key::of(
-            files.iter().map(|(_, bytes)| bytes.as_slice()).chain([self.install.as_bytes()]),
-        );
+        let python = python()?;
+        // A wheel fits one version of Python.
+        let version = Cmd::new(&python).arg("--version").output()?;
+        let contents = files.iter().map(|(_, bytes)| bytes.as_slice());
+        let key = Key::of(contents.chain([self.install.as_bytes(), version.as_bytes()]));
         Cache::open()?.get(&format!("clients-{}", self.dir), &key, &Progress::new(), |site| {
             files.iter().try_for_each(|(name, bytes)| fs::write(site.join(name), bytes))?;
-            Cmd::new("sh").args_of(&["-c", self.install]).dir(site).seconds(900).run()
+            let install = Cmd::new("sh").args_of(&["-c", self.install]).env("PYTHON", &python);
+            install.dir(site).seconds(900).run()
         })
     }
 
@@ -89,6 +99,7 @@ impl ToolChain {
         program
             .dir(&dir)
             .envs(&env)
+            .env("PYTHON", python()?)
             .env("XDG_CONFIG_HOME", home.path().display())
             .timeout(Timeout::Medium.duration())
             .run()

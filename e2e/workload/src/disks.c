@@ -16,7 +16,7 @@ static volatile uint32_t *control;
 __attribute__((constructor)) static void map_control_file(void) {
     const char *path = getenv("DISK_CONTROL_FILE");
     int file = path ? open(path, O_RDWR) : -1;
-    void *words = mmap(NULL, WORDS * sizeof *control, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+    void *words = mmap(nullptr, WORDS * sizeof *control, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     if (words == MAP_FAILED) abort();
     close(file);
     control = words;

@@ -21,7 +21,7 @@ pub(crate) fn compile_library(dir: &Path) -> Result<PathBuf> {
     let (source, library) = (dir.join("disks.c"), dir.join("disks.so"));
     fs::write(&source, include_str!("disks.c"))?;
     let mut cc = Command::new("cc");
-    cc.args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl");
+    cc.args(["-std=c23", "-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl");
     let output = cc.output().context("disk faults need the C compiler cc")?;
     ensure!(output.status.success(), "cc: {}", String::from_utf8_lossy(&output.stderr));
     Ok(library)

@@ -34,17 +34,18 @@ struct Tool {
 }
 
 const RUST: Tool =
-    Tool { command: &["rustc", "--version"], min_version: (1, 89), why: "to compile the product" };
+    Tool { command: &["rustc", "--version"], min_version: (1, 100), why: "to compile the product" };
 const CPP: Tool =
-    Tool { command: &["g++", "-dumpfullversion"], min_version: (11, 0), why: "to compile RocksDB" };
+    Tool { command: &["g++", "-dumpfullversion"], min_version: (16, 0), why: "to compile RocksDB" };
 const PYTHON: Tool = Tool {
     command: &["python3", "--version"],
-    min_version: (3, 8),
+    // Airflow, which the tests run, has no build for 3.15: see `.python-version`.
+    min_version: (3, 14),
     why: "to fetch kubectl, helm and Envoy, and to wrap runc",
 };
 const GO: Tool = Tool {
     command: &["go", "version"],
-    min_version: (1, 24),
+    min_version: (1, 27),
     why: "to compile kind and Kubernetes",
 };
 const DOCKER: Tool = Tool {
@@ -96,9 +97,6 @@ const FOR_FROZEN_STORES: &[Package] = &[
 
 const FOR_CLIENTS: &[Package] = &[
     Package { name: "postgresql-client", marker: Marker::Program("psql") },
-    Package { name: "default-jdk-headless", marker: Marker::Program("javac") },
-    Package { name: "maven", marker: Marker::Program("mvn") },
-    Package { name: "npm", marker: Marker::Program("npm") },
     Package { name: "chromium", marker: Marker::Program("chromium") },
     Package { name: "sysbench", marker: Marker::Program("sysbench") },
 ];
@@ -140,15 +138,17 @@ pub(crate) fn ready_for_monitoring(progress: &Progress) -> Result<()> {
     install(FOR_MONITORING.iter(), progress)
 }
 
-/// Checks and installs the toolchains of the drivers in the `clients` tier.
+/// Checks the toolchains of the drivers in the `clients` tier, and installs its packages.
 pub(crate) fn ready_for_clients(progress: &Progress) -> Result<()> {
-    install(FOR_CLIENTS.iter(), progress)?;
     let why = "to run the drivers of its language";
     check_tools(&[
-        Tool { min_version: (3, 11), why, ..PYTHON },
-        Tool { min_version: (1, 25), why, ..GO },
-        Tool { command: &["node", "--print", "process.versions.node"], min_version: (20, 19), why },
-    ])
+        Tool { why, ..PYTHON },
+        Tool { why, ..GO },
+        Tool { command: &["java", "--version"], min_version: (25, 0), why },
+        Tool { command: &["mvn", "--version"], min_version: (3, 10), why },
+        Tool { command: &["node", "--print", "process.versions.node"], min_version: (26, 0), why },
+    ])?;
+    install(FOR_CLIENTS.iter(), progress)
 }
 
 /// Checks and installs the prerequisites of a build and of a local Kubernetes cluster.
@@ -204,7 +204,9 @@ fn version_in(text: &str) -> Option<(u32, u32)> {
     text.split_whitespace().find_map(|word| {
         let word = word.trim_start_matches(|c: char| !c.is_ascii_digit());
         let mut numbers = word.split(|c: char| !c.is_ascii_digit());
-        Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+        let major = numbers.next()?.parse().ok()?;
+        // The first release of a Java version has no minor number.
+        Some((major, numbers.next().map_or(Some(0), |minor| minor.parse().ok())?))
     })
 }
 
@@ -280,6 +282,7 @@ mod tests {
             ("go version go1.26.8 linux/amd64", Some((1, 26))),
             ("12.2.0\n", Some((12, 2))),
             ("Docker version 28.2.2, build e6534b4", Some((28, 2))),
+            ("openjdk 25 2025-09-16 LTS", Some((25, 0))),
             ("no number", None),
         ] {
             assert_eq!(version_in(text), version, "{text}");

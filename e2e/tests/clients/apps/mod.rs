@@ -17,6 +17,8 @@ use crdb_testkit::Timeout;
 use crdb_workload::ports::reserve_port;
 use crdb_workload::process::TestCluster;
 
+use crate::python;
+
 fn source(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/apps").join(name)
 }
@@ -24,11 +26,12 @@ fn source(name: &str) -> PathBuf {
 /// Installs the Python packages of an application, and returns their directory.
 fn python_packages(app: &str) -> Result<PathBuf> {
     let pins = source(&format!("{app}.txt"));
-    let version = Cmd::new("python3").arg("--version").output()?;
+    let python = python()?;
+    let version = Cmd::new(&python).arg("--version").output()?;
     let key = Key::of([fs::read(&pins)?.as_slice(), version.as_bytes()]);
     Cache::open()?.get(&format!("apps-{app}"), &key, &Progress::new(), |site| {
         let install = "-m pip install --no-deps --only-binary :all: --target . --requirement";
-        Cmd::new("python3").words(install).path(&pins).dir(site).seconds(900).run()
+        Cmd::new(&python).words(install).path(&pins).dir(site).seconds(900).run()
     })
 }
 
@@ -54,7 +57,7 @@ impl Database {
 
     /// Returns the command for the driver of an application that is installed in `site`.
     fn driver(&mut self, app: &str, site: &Path, home: &Path) -> Result<Cmd> {
-        Ok(Cmd::new("python3")
+        Ok(Cmd::new(python()?)
             .arg("-B")
             .path(&source(&format!("run_{app}.py")))
             .dir(home)

@@ -2,7 +2,7 @@
 // CoreDNS determines the version of client-go.
 module crdb/add-ons
 
-go 1.24.0
+go 1.27.0
 
 require (
 	github.com/coredns/coredns v1.12.1

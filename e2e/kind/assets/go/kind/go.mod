@@ -1,5 +1,5 @@
 module crdb/kind
 
-go 1.24.0
+go 1.27.0
 
 require sigs.k8s.io/kind v0.30.0

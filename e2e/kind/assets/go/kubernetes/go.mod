@@ -2,7 +2,7 @@
 // names as v0.34.x, so the relative replaces of its go.mod become versions.
 module crdb/kubernetes
 
-go 1.24.0
+go 1.27.0
 
 require k8s.io/kubernetes v1.34.3
 

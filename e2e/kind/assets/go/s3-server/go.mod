@@ -1,5 +1,5 @@
 module crdb/s3-server
 
-go 1.24.0
+go 1.27.0
 
-require github.com/johannesboyne/gofakes3 v1.2.0
+require github.com/johannesboyne/gofakes3 v1.4.0
