@@ -17,6 +17,7 @@ use anyhow::{Context as _, bail};
 use crdb_operator_core::Limits;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
+use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use kube::api::{Api, PostParams};
 use tokio::time::Instant;
@@ -160,7 +161,7 @@ impl Election {
     async fn try_acquire_or_renew(&mut self) -> anyhow::Result<bool> {
         let found = self.api.get_opt(&self.name).await.context("reading the lease")?;
         let seen = found.as_ref().map(|lease| self.observe(lease));
-        let now = MicroTime(jiff::Timestamp::now());
+        let now = MicroTime(Timestamp::now());
         let action = next_action(seen.as_ref(), &self.me);
         if action == LeaseAction::Wait {
             return Ok(false);

@@ -20,7 +20,7 @@ async fn collect(node: &Node, path: &Path) -> Result<BTreeMap<String, String>> {
     let (mut archive, mut files) = (zip::ZipArchive::new(File::open(path)?)?, BTreeMap::new());
     for index in 0..archive.len() {
         let file = archive.by_index(index)?;
-        files.insert(file.name().to_owned(), std::io::read_to_string(file)?);
+        files.insert(file.name()?.into_owned(), std::io::read_to_string(file)?);
     }
     Ok(files)
 }

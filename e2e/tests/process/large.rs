@@ -11,7 +11,7 @@ use crdb_workload::nemesis::{ranges_of, relocate};
 use futures::SinkExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::timeout;
 use tokio_postgres::Client;
 

@@ -8,7 +8,7 @@ use crdb_proto::admin::{MovesRequest, RangeDetailsRequest};
 use futures::future::try_join_all;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cli::run;
 use crate::cluster::{Node, TestCluster, rows, until};
@@ -154,7 +154,7 @@ async fn the_prediction_agrees_with_killing_the_nodes() -> Result<()> {
     for (positions, by) in [
         (inside(&zone), vec![format!("--locality={zone}")]),
         (inside(&region), vec![format!("--locality={region}")]),
-        ((1..=NODES).choose_multiple(&mut rng, some), Vec::new()),
+        ((1..=NODES).sample(&mut rng, some), Vec::new()),
     ] {
         compared += compare(&mut cluster, &positions, &by).await?;
         positions.iter().try_for_each(|at| cluster.node(*at)?.start())?;

@@ -21,7 +21,7 @@ use anyhow::Result;
 use crdb_testkit::Timeout;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 

@@ -151,7 +151,7 @@ fn drop_unobserved(steps: &[Step]) -> Vec<Step> {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
 

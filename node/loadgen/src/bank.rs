@@ -3,7 +3,7 @@
 //! The client computes the new balances from what it has read, so a lost update changes the total.
 
 use crdb_shell::{Client, Environment};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use crate::check::{self, CheckArgs, Verdict};

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use crdb_shell::render::Cell;
 use crdb_shell::{Client, Environment};
 use rand::rngs::StdRng;
-use rand::{Rng as _, RngCore as _};
+use rand::{Rng as _, RngExt as _};
 use rand_distr::Zipf;
 
 use crate::check::{self, CheckArgs, Verdict};

@@ -2,7 +2,7 @@
 
 use rand::distr::Alphanumeric;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng as _};
+use rand::{RngExt, SeedableRng as _};
 
 /// The consumers of randomness. Each has a stream of its own, so that none shifts another's.
 #[derive(Clone, Copy, Debug)]
@@ -32,7 +32,7 @@ impl Stream {
 }
 
 /// Returns `length` random letters and digits.
-pub(crate) fn alphanumeric(rng: &mut impl Rng, length: usize) -> String {
+pub(crate) fn alphanumeric(rng: &mut impl RngExt, length: usize) -> String {
     rng.sample_iter(Alphanumeric).take(length).map(char::from).collect()
 }
 

@@ -11,7 +11,7 @@ use crdb_sql::{CancelFlag, PID_SESSION_BITS};
 use parking_lot::Mutex;
 use pgwire::messages::startup::SecretKey;
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 
 /// Returns the id of the node that issued a process id.
 pub(crate) fn node_of(pid: i32) -> u32 {

@@ -138,7 +138,7 @@ impl SentAt {
 #[derive(Debug, Default)]
 pub(crate) struct LeaseTracker {
     /// The newest acknowledgement of each replica. With three replicas this needs no allocation.
-    acks: SmallVec<[(u64, SentAt); 2]>,
+    acks: SmallVec<(u64, SentAt), 2>,
 }
 
 impl LeaseTracker {
@@ -186,8 +186,8 @@ impl LeaseTracker {
             if set.is_empty() {
                 continue;
             }
-            let mut monos = SmallVec::<[Mono; 5]>::new();
-            let mut timestamps = SmallVec::<[Timestamp; 5]>::new();
+            let mut monos = SmallVec::<Mono, 5>::new();
+            let mut timestamps = SmallVec::<Timestamp, 5>::new();
             for replica in set {
                 let sent = if *replica == own {
                     own_sent
@@ -298,14 +298,14 @@ impl StoreAck {
 #[derive(Debug)]
 pub(crate) struct SharedQuorum {
     /// The acknowledgements of all voters but the leader.
-    pub(crate) acks: SmallVec<[Arc<StoreAck>; 2]>,
+    pub(crate) acks: SmallVec<Arc<StoreAck>, 2>,
     pub(crate) duration: Duration,
 }
 
 impl SharedQuorum {
     /// Returns `lease` with the expiration and the bound that a majority supports.
     fn extend(&self, lease: ActiveLease) -> ActiveLease {
-        let mut acks: SmallVec<[SentAt; 4]> = self.acks.iter().map(|ack| ack.get()).collect();
+        let mut acks: SmallVec<SentAt, 4> = self.acks.iter().map(|ack| ack.get()).collect();
         // Both clocks of a store only advance, so this orders the timestamps too.
         acks.sort_unstable_by_key(|sent| (sent.mono, sent.timestamp));
         // The leader is the newest of the n + 1 voters; see `quorum_ack_time`.

@@ -18,7 +18,7 @@ use crdb_storage::evaluate::Evaluated;
 use parking_lot::Mutex;
 use prost::Message as _;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::config::{Mono, StoreConfig};
 use crate::limits::Limits;

@@ -9,12 +9,11 @@
 //! * `STORE` is replaced atomically, and synced before it is relied on.
 //! * A cluster id, once written, never changes. A store of another cluster is refused, never wiped.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use crdb_settings::{Version, VersionError};
-use fs4::fs_std::FileExt;
 use serde_json::{Value, json};
 
 use crate::lock_owner::{LockOwner, OwnerState};
@@ -133,12 +132,12 @@ impl StoreDir {
             .truncate(false)
             .open(path.join("LOCK"))
             .map_err(io)?;
-        match FileExt::try_lock_exclusive(&lock) {
-            Ok(true) => Ok(Self { path, lock }),
-            Ok(false) => {
+        match lock.try_lock() {
+            Ok(()) => Ok(Self { path, lock }),
+            Err(TryLockError::WouldBlock) => {
                 Err(StoreDirError::Locked { pid: read_owner(&lock).map(|it| it.pid), path })
             }
-            Err(source) => Err(StoreDirError::Io { path, source }),
+            Err(TryLockError::Error(source)) => Err(StoreDirError::Io { path, source }),
         }
     }
 
@@ -146,9 +145,9 @@ impl StoreDir {
     #[must_use]
     pub fn owner(path: &Path) -> Option<LockOwner> {
         let lock = File::open(path.join("LOCK")).ok()?;
-        match FileExt::try_lock_shared(&lock) {
-            Ok(true) | Err(_) => None,
-            Ok(false) => read_owner(&lock),
+        match lock.try_lock_shared() {
+            Ok(()) | Err(TryLockError::Error(_)) => None,
+            Err(TryLockError::WouldBlock) => read_owner(&lock),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 /// A seeded random number generator.
 #[derive(Debug)]

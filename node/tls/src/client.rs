@@ -74,7 +74,7 @@ impl Client {
                 Some(Arc::new(TrustStore::for_client(bundle)?))
             }
         };
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = crate::provider::provider();
         let checks_name = matches!(verification, Verification::Full(_));
         Self::with_verifier(ServerVerifier { provider, trust, checks_name }, identity, protocol)
     }

@@ -20,6 +20,7 @@ mod error;
 mod files;
 mod handshake_error;
 mod key_pair;
+mod provider;
 mod server;
 #[cfg(test)]
 mod tests;

@@ -55,7 +55,7 @@ pub struct Accepted<S> {
 impl Server {
     /// Creates the configurations. [`Server::check`] tells whether peers will accept them.
     pub fn new(ca_bundle: &str, node: &KeyPair) -> Result<Self, Error> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = crate::provider::provider();
         let (key, chain) = (node.certified()?, CertificateInfo::parse_all(&node.certificate_pem)?);
         let trust = Arc::new(TrustStore::for_node(ca_bundle, &chain)?);
         let [required, optional] = [true, false].map(|is_mandatory| {

@@ -82,7 +82,7 @@ fn is_proxied(server: &Uri, no_proxy: &str) -> bool {
     let entries = entries.map(|entry| entry.strip_suffix(&port).unwrap_or(entry));
     let entries: Vec<&str> =
         entries.map(|entry| entry.strip_prefix("*.").unwrap_or(entry)).collect();
-    let matcher = Matcher::builder().https("http://proxy").no(entries.join(",")).build();
+    let matcher = Matcher::builder().https("http://proxy").no(entries.join(",")).build_lossy();
     !is_loopback && !entries.contains(&"*") && matcher.intercept(server).is_some()
 }
 

@@ -13,6 +13,7 @@ use crdb_zone_proto::{
     decode_loosenings, decode_settings, decode_target, encode_settings, encode_target,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -152,7 +153,7 @@ fn decode_conformance(report: admin::ZoneConformance) -> Conformance {
     let violations = report.violations.iter().filter(|it| it.kind.ends_with("constraint"));
     let violations = violations.map(|it| describe_ranges(&it.constraint, it.ranges, &it.range_ids));
     Conformance {
-        applied_time: second.and_then(|at| jiff::Timestamp::from_second(at).ok()).map(Time),
+        applied_time: second.and_then(|at| Timestamp::from_second(at).ok()).map(Time),
         ranges_to_go: report.ranges_to_go,
         bytes_to_go: report.bytes_to_go,
         bytes: report.bytes,

@@ -14,6 +14,7 @@ use crdb_proto::admin::{
     PruneBackupSeriesRequest, RestoreRequest,
 };
 use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt as _};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -302,8 +303,8 @@ fn job_view(job: admin::Job) -> JobView {
     }
 }
 
-fn time(nanos: u64) -> jiff::Timestamp {
-    jiff::Timestamp::from_nanosecond(nanos.into()).unwrap_or_default()
+fn time(nanos: u64) -> Timestamp {
+    Timestamp::from_nanosecond(nanos.into()).unwrap_or_default()
 }
 
 fn inventory(collection: &Collection, times: admin::BackupTimesResponse) -> Inventory {

@@ -5,6 +5,7 @@ use crdb_operator_core::allowlist::Allowlist;
 use crdb_operator_core::build::OperatorIdentity;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use kube::runtime::events::{Event, Recorder, Reporter};
 
@@ -58,6 +59,6 @@ impl Context {
 
 /// Returns the current time, truncated to the whole seconds that the API server stores.
 pub(crate) fn now() -> Time {
-    let now = jiff::Timestamp::now();
-    Time(jiff::Timestamp::from_second(now.as_second()).unwrap_or(now))
+    let now = Timestamp::now();
+    Time(Timestamp::from_second(now.as_second()).unwrap_or(now))
 }

@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use futures::SinkExt as _;
 use rand::distr::Alphanumeric;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tokio_postgres::Client;
 
 pub(crate) const VALUE_BYTES: i64 = 4096;

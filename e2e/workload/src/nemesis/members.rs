@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use crdb_proto::admin::Membership;
 use crdb_testkit::Timeout;
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::time::{Instant, timeout};
 
 use super::{Nemesis, STATEMENT_TIMEOUT, query};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use crdb_testkit::Timeout;
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::time::{Instant, timeout};
 
 use super::{Nemesis, query};

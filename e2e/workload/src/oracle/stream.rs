@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use crdb_testkit::Timeout;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::{Instant, timeout};
 
 use super::compare::{ActualRow, StateHistory, differences};

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use adya::{History, Opts, Valid};
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde::{Serialize, Serializer};
 use serde_json::json;

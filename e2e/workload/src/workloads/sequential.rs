@@ -3,7 +3,7 @@
 //!
 //! Checked: a reader that sees a row then also sees the rows that the same client wrote before it.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use super::row_groups::{Op, RowGroups};

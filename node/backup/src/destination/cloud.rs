@@ -150,6 +150,7 @@ fn configuration<Key: FromStr + Copy>(
 fn options(uri: &DestinationUri, limits: &Limits) -> ClientOptions {
     // reqwest takes the provider of the process, and panics without one. An error means that there
     // already is one.
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange, as the manual says")]
     drop(rustls::crypto::ring::default_provider().install_default());
     let plain = uri.endpoint().is_some_and(|endpoint| endpoint.starts_with("http://"));
     // A machine without root certificates can still use plain HTTP, unless it must fetch a token.

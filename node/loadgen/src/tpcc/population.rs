@@ -6,7 +6,7 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 

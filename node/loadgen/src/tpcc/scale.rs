@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use crdb_shell::Client;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::error::Error;
 use crate::value::{first_row, nullable};
@@ -74,15 +74,15 @@ impl Scale {
         self.customers.div_ceil(CUSTOMERS / LAST_NAMES)
     }
 
-    pub(super) fn draw_item(self, constant: u32, rng: &mut impl Rng) -> u32 {
+    pub(super) fn draw_item(self, constant: u32, rng: &mut impl RngExt) -> u32 {
         nurand(scaled(8191, self.items, ITEMS), 1..=self.items, constant, rng)
     }
 
-    pub(super) fn draw_customer(self, constant: u32, rng: &mut impl Rng) -> u32 {
+    pub(super) fn draw_customer(self, constant: u32, rng: &mut impl RngExt) -> u32 {
         nurand(scaled(1023, self.customers, CUSTOMERS), 1..=self.customers, constant, rng)
     }
 
-    pub(super) fn draw_last_name(self, constant: u32, rng: &mut impl Rng) -> String {
+    pub(super) fn draw_last_name(self, constant: u32, rng: &mut impl RngExt) -> String {
         let names = self.last_names();
         last_name(nurand(scaled(255, names, LAST_NAMES), 0..=names - 1, constant, rng))
     }
@@ -97,7 +97,7 @@ pub(super) struct RunConstants {
 }
 
 impl RunConstants {
-    pub(super) fn draw(rng: &mut impl Rng) -> Self {
+    pub(super) fn draw(rng: &mut impl RngExt) -> Self {
         // The names that are popular in the run must not be the frequent ones (2.1.6.1).
         let delta = loop {
             let delta = rng.random_range(65..=119);
@@ -114,7 +114,7 @@ impl RunConstants {
 }
 
 /// The function NURand(A, x, y) (2.1.6).
-fn nurand(a: u32, range: RangeInclusive<u32>, constant: u32, rng: &mut impl Rng) -> u32 {
+fn nurand(a: u32, range: RangeInclusive<u32>, constant: u32, rng: &mut impl RngExt) -> u32 {
     let (low, high) = (*range.start(), *range.end());
     ((rng.random_range(0..=a) | rng.random_range(range)) + constant) % (high - low + 1) + low
 }

@@ -98,7 +98,7 @@ struct IdleFollower {
 
 struct IdleLeader {
     peers: Peers,
-    voters: SmallVec<[u64; 3]>,
+    voters: SmallVec<u64, 3>,
     lease: Lease,
     tracker: LeaseTracker,
     /// A copy of the lease cell's value.
@@ -117,7 +117,7 @@ struct IdleLeader {
     unused_since: Mono,
 }
 
-type Peers = SmallVec<[IdlePeer; 2]>;
+type Peers = SmallVec<IdlePeer, 2>;
 
 /// Another replica, as its leader sees it.
 struct IdlePeer {
@@ -207,7 +207,7 @@ impl<E: Engine> Replica<E> {
         Some(IdleLeader {
             unused_since: unused.map_or(ctx.now, |(_, since)| since),
             peers,
-            voters: SmallVec::from_slice(&conf.voters),
+            voters: SmallVec::from(conf.voters.as_slice()),
             lease: self.applied.lease.clone(),
             serving,
             heartbeat_elapsed: self.raw.raft.heartbeat_elapsed(),

@@ -73,7 +73,7 @@ use crdb_proto::kv::RangeDescriptor;
 use crdb_storage::Engine;
 use raft::{RawNode, Ready, StateRole};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use self::backoff::ElectionBackoff;
 pub(crate) use self::ctx::Ctx;

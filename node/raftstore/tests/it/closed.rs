@@ -5,7 +5,7 @@ use std::time::Duration;
 use crdb_keys::Timestamp;
 use crdb_raftstore::StoreConfig;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::{self, Cluster, get, get_nearest, put, split, transfer, value_of};
 

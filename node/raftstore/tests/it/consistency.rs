@@ -11,7 +11,7 @@ use crdb_raftstore::{Input, RangeChecksum, Verdict};
 use crdb_settings::Version;
 use crdb_storage::{Durability, Engine as _, Family, MemoryEngine, WriteBatch, mvcc};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::{Cluster, key, put};
 

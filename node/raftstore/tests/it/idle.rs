@@ -8,7 +8,7 @@ use crdb_keys::{RangeId, StoreId};
 use crdb_proto::peer::RaftBatch;
 use crdb_raftstore::{Input, StoreConfig};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::{Cluster, get, put, split, transfer};
 

@@ -10,7 +10,7 @@ use crdb_proto::kv::{self, BatchRequest, TxnMeta};
 use crdb_raftstore::StoreConfig;
 use prost::Message as _;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::{
     Cluster, batch, get, increment, key, outcome, put, puts, split, transfer, value_of,

@@ -10,7 +10,7 @@ use crdb_raftstore::{Input, StoreConfig};
 use crdb_settings::Version;
 use prost::Message as _;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::{Cluster, get, get_nearest, outcome, put, split, transfer, value_of};
 

@@ -231,7 +231,7 @@ impl World {
         };
         let own = matches!(kind, Kind::EndTxn(_) | Kind::HeartbeatTxn(_));
         let mut request = batch(vec![kind]);
-        request.header.get_or_insert_default().txn = Some(txn).filter(|_| own);
+        request.header.get_or_insert_default().txn = own.then_some(txn);
         Ok(request)
     }
 

@@ -22,7 +22,7 @@ use crdb_settings::Version;
 use goldenscript::{Command, Context};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use test_each_file::test_each_path;
 
 use super::info::{KnownNode, RangeInfo, ReplicaInfo, StoreState};

@@ -13,7 +13,7 @@ use crdb_sql_catalog::{CatalogData, Identity, NO_ROLE, Need, Rights, SearchPath,
 use crdb_value::{FormatSettings, Result, SqlError, SqlState};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::Vars;
 

@@ -7,7 +7,7 @@ use crdb_sql::{Limits, Session};
 use futures::FutureExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::harness::{Cluster, block_on, interleave, rows, run, yield_now};
 
@@ -186,7 +186,7 @@ fn an_orphan_that_moves_does_not_evade_the_validation() {
 #[test]
 fn some_pairs_of_actions_find_a_bad_row() {
     let mut rng = StdRng::seed_from_u64(crdb_testkit::seed());
-    for (a, b) in pairs().choose_multiple(&mut rng, 8) {
+    for (a, b) in pairs().sample(&mut rng, 8) {
         check_pair(&mut rng, *a, *b);
     }
 }

@@ -8,7 +8,7 @@ use crdb_sql::{Limits, Session, SqlError, SqlState};
 use futures::FutureExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::harness::{Cluster, block_on, interleave, poll_for, rows, run, yield_now};
 

@@ -10,7 +10,7 @@ use crdb_sql::{Datum, Session, SqlError, SqlState};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::harness::{Cluster, block_on, interleave, run};
 

@@ -30,7 +30,7 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, Either, select};
 use prost::Message as _;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// 2024-01-01 00:00:00 UTC.
 pub(crate) const START_NANOS: u64 = 1_704_067_200_000_000_000;

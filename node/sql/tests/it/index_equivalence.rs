@@ -4,7 +4,7 @@
 use crdb_sql::Session;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::harness::{Cluster, block_on, row_texts, rows, run};
 

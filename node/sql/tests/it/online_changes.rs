@@ -7,7 +7,7 @@ use crdb_sql::{Limits, PlantedSqlBug, Session, SqlState};
 use futures::FutureExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::harness::{Cluster, block_on, interleave, poll_for, row_texts, rows, run, yield_now};
 
@@ -141,7 +141,7 @@ fn race(seed: u64, changes: &[&str], bug: Option<PlantedSqlBug>) -> Result<usize
     let [stop, pause] = &flags;
     let (mut applied, mut found) = (Vec::new(), None);
     let changes = async {
-        for sql in changes.choose_multiple(&mut rng, 6) {
+        for sql in changes.sample(&mut rng, 6) {
             let mut session = cluster.session(usize::try_from(seed % u64::from(GATEWAYS)).unwrap());
             match run(&mut session, sql).await {
                 Ok(_) => applied.push(*sql),

@@ -10,7 +10,7 @@
 
 use crdb_sql::{Datum, Session};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::harness::{Cluster, block_on, run};
 

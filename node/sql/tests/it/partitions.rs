@@ -14,7 +14,7 @@ use crdb_sqlfront::ast::Statement;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::access::{cluster, code, must};
 use crate::harness::{Cluster, block_on, interleave, run};

@@ -8,7 +8,7 @@ use crdb_sql::{Limits, MemoryTempStorage, Session, SqlError, SqlState, TempBlock
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::harness::{Cluster, block_on, poll_for, rows, run, show, yield_now};
 

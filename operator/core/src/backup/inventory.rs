@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crdb_api::v1alpha1::{BackupInfo, ChainStatus, RestorablePeriod};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 
 use super::problem::{Problem, Reason};
 use crate::Limits;

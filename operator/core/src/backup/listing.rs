@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crdb_api::v1alpha1::{
     BackupGap, BackupInfo, BackupLoss, ChainStatus, CrdbBackupScheduleStatus, ListingStatus,
 };
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 
 use super::inventory::{Inventory, UNRELATED_CLUSTER, end_of, timestamp};
 use super::problem::{Problem, Reason};

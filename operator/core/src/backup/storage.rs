@@ -7,6 +7,7 @@ use crdb_api::keys::{ANNOTATION_BACKUP_FOR, SECRET_PASSPHRASE};
 use crdb_api::v1alpha1::{BackupStorage, RestoreSource};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::Timestamp;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use super::problem::{Problem, Reason};
@@ -52,7 +53,7 @@ pub fn secret_names(storage: &BackupStorage) -> BTreeSet<&str> {
 /// Returns the time to restore to in Unix nanoseconds, or 0 for the end of the chain.
 pub fn as_of_nanos(source: &RestoreSource) -> Result<u64, Problem> {
     let Some(text) = &source.as_of else { return Ok(0) };
-    let time = text.parse::<jiff::Timestamp>().ok();
+    let time = text.parse::<Timestamp>().ok();
     let nanos = time.and_then(|time| u64::try_from(time.as_nanosecond()).ok());
     nanos.filter(|nanos| *nanos > 0).ok_or_else(|| {
         Reason::SpecInvalid.with(format!("asOf: {text:?} is no time such as 2026-03-01T12:00:00Z"))

@@ -29,6 +29,7 @@ use crdb_api::v1alpha1::{
 };
 use crdb_api::zones::Declared;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 
 pub use self::balancer::{BalancerView, ProxyPod};
 pub use self::certificate_request::CertificateRequest;
@@ -59,8 +60,8 @@ pub fn has_elapsed(since: &Time, now: &Time, duration: Duration) -> bool {
 /// Converts Unix seconds to a Kubernetes timestamp. Certificates may name a later time than it
 /// can hold.
 pub fn time_of(second: i64) -> Time {
-    let (min, max) = (jiff::Timestamp::MIN.as_second(), jiff::Timestamp::MAX.as_second());
-    Time(jiff::Timestamp::from_second(second.clamp(min, max)).unwrap_or_default())
+    let (min, max) = (Timestamp::MIN.as_second(), Timestamp::MAX.as_second());
+    Time(Timestamp::from_second(second.clamp(min, max)).unwrap_or_default())
 }
 
 /// The kinds of object that the operator creates.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crdb_api::v1alpha1::{CrdbClusterSpec, LoadBalancerType, Profile};
-use jiff::SignedDuration;
+use k8s_openapi::jiff::SignedDuration;
 
 use crate::declared_settings::{ALLOW_DEGRADED, TRUSTED_CIDRS};
 use crate::node_pod::{READINESS_FAILURES, READINESS_PERIOD_SECONDS};

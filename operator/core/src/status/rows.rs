@@ -3,6 +3,7 @@
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{DecommissionStatus, Membership, NodeRow, OperationType, VolumeStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 
 use super::faults::FAULTS_MAX;
 use super::inputs::StatusInputs;
@@ -164,7 +165,7 @@ impl StatusInputs<'_> {
     fn progress_of(&self, decommission: &PlannedDecommission) -> DecommissionStatus {
         let progress = decommission.node_id.and_then(|id| self.observed.progress.get(&id));
         let progress = progress.cloned().unwrap_or_default();
-        let since = progress.stalled_since.and_then(|at| jiff::Timestamp::from_second(at).ok());
+        let since = progress.stalled_since.and_then(|at| Timestamp::from_second(at).ok());
         DecommissionStatus {
             start_replicas: progress.start_replicas,
             remaining_replicas: progress.replicas,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crdb_api::conditions::{self, State, condition, set_condition};
 use crdb_api::v1alpha1::{CrdbUser, CrdbUserStatus, PlaintextClients};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 
 use super::access::Access;
 use super::credential::{Credential, Login, Password};
@@ -159,7 +160,7 @@ fn note_secret(status: &mut CrdbUserStatus, user: &CrdbUser, credential: &Creden
     status.certificate_not_after = match credential {
         Credential::Password(_) => None,
         Credential::Certificate(pair) => {
-            jiff::Timestamp::from_second(pair.certificate.validity.not_after).ok().map(Time)
+            Timestamp::from_second(pair.certificate.validity.not_after).ok().map(Time)
         }
     };
 }

@@ -20,6 +20,7 @@ use goldenscript::Command;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use test_each_file::test_each_path;
 
@@ -75,7 +76,7 @@ struct Scenario {
 }
 
 fn time(second: i64) -> Time {
-    Time(jiff::Timestamp::from_second(second).unwrap())
+    Time(Timestamp::from_second(second).unwrap())
 }
 
 fn set(object: &mut Value, pointer: &str, value: Value) -> Result<()> {

@@ -389,7 +389,7 @@ mod tests {
         let mut archive = zip::ZipArchive::new(out).unwrap();
         let read = |index| {
             let file = archive.by_index(index).ok()?;
-            Some((file.name().to_owned(), io::read_to_string(file).unwrap()))
+            Some((file.name().unwrap().into_owned(), io::read_to_string(file).unwrap()))
         };
         (0..).map_while(read).collect()
     }

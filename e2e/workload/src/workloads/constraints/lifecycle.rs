@@ -8,7 +8,7 @@
 //! A failed validation is repeated. After any other step an object is `Added` whatever the outcome,
 //! so that an audit also sees what a failure left.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use super::op::Op;

@@ -33,7 +33,7 @@ use lifecycle::Lifecycles;
 use model::Cascade;
 use op::Op;
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use schema::{COLUMNS, Level, Object};
 use writes::Write;

@@ -1,6 +1,6 @@
 //! The initial rows, and random writes that use constraints, cascades and indexes.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde::Serialize;
 

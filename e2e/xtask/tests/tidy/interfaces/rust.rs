@@ -117,7 +117,7 @@ impl PublicItems {
     fn add_impl(&mut self, module: &str, block: &ItemImpl) {
         let type_ = text(&block.self_ty);
         let name = format!("{module}::{}", type_.split('<').next().unwrap_or_default());
-        if let Some((_, path, _)) = &block.trait_ {
+        if let Some((path, _)) = &block.trait_ {
             self.add(&name, format!("impl {}", text(path)));
         }
         for item in &block.items {

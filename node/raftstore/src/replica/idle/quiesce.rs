@@ -63,7 +63,7 @@ impl IdleReplica {
     }
 
     /// Returns the heartbeat that a leader sends to each store.
-    pub(crate) fn heartbeats(&self) -> SmallVec<[(StoreId, RangeHeartbeat); 2]> {
+    pub(crate) fn heartbeats(&self) -> SmallVec<(StoreId, RangeHeartbeat), 2> {
         let IdleRole::Leader(leader) = &self.role else { return SmallVec::new() };
         let peers = leader.peers.iter();
         peers.map(|peer| (peer.store, self.common.heartbeat_to(peer.id, peer.commit))).collect()

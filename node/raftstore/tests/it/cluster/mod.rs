@@ -22,7 +22,7 @@ use crdb_raftstore::{
 };
 use crdb_storage::{Engine as _, MemoryEngine};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 pub(crate) use self::requests::*;
 

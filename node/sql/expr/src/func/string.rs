@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType as S};
-use md5::{Digest as _, Md5};
+use md5::Md5;
 use sha2::{Digest, Sha256};
 
 use super::builtin::t::{BYTES, INT, TEXT};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crdb_keys::layout;
 use crdb_sql::{BackupMode, BackupScope, BackupSpec, Limits};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::export_fixture::*;
 use crate::harness::{Cluster, block_on, rows};

@@ -24,7 +24,7 @@ use crdb_proto::kv::{GcRequest, request};
 use crdb_sql::{ExecResult, SqlError};
 use crdb_storage::{Durability, Engine as _, Family, Reader as _, WriteBatch, mvcc};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::export_fixture::{destination, execute, finish, flip_bit, sql};
 use crate::backup_schedules::settle;

@@ -5,7 +5,7 @@
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 const COLUMNS: [&str; 4] = ["id", "a", "b", "c"];
 const TABLES: &[&str] = &["t0", "t1", "t2"];

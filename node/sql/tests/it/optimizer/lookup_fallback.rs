@@ -2,7 +2,7 @@
 
 use crdb_sql::Limits;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::rows_read::total;
 use crate::harness::{Cluster, block_on, rows};

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use crdb_proto::kv::{ScanRequest, ScanResponse};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::fixture::Fixture;
 

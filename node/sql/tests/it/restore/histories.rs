@@ -7,7 +7,7 @@ use crdb_sql::{BackupScope, RestoreSpec, RestoreTargets, SqlState};
 use futures::FutureExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::fixture::{
     back_up, cluster, cluster_with, database, destination, dump, dump_at, finish, restore, scan,
@@ -93,7 +93,7 @@ fn check_history(seed: u64) {
             back_up(&source, &name, scope.clone(), true);
         }
     }
-    for (at, statement) in samples.choose_multiple(&mut rng, 6) {
+    for (at, statement) in samples.sample(&mut rng, 6) {
         let target = cluster(rng.random());
         let whole = scope == BackupScope::Cluster && rng.random();
         let targets = if whole { RestoreTargets::Cluster } else { database("d") };

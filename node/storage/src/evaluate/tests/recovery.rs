@@ -154,8 +154,8 @@ impl World {
     fn enabled(&self) -> Vec<Act> {
         let mut acts = Vec::new();
         if self.coordinator == Coordinator::Sending {
-            for index in 0..2 {
-                if self.writes[index].is_none() {
+            for (index, write) in self.writes.iter().enumerate() {
+                if write.is_none() {
                     acts.push(Act::Write(index));
                 }
             }

@@ -49,6 +49,7 @@ use crdb_api::v1alpha1::{
     RemovalVerdict,
 };
 use goldenscript::Command;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use self::show::show;
@@ -506,7 +507,7 @@ impl Scenario {
 
     fn now(&mut self) -> k8s_openapi::apimachinery::pkg::apis::meta::v1::Time {
         self.seconds += 1;
-        let now = jiff::Timestamp::from_second(self.seconds).expect("the timestamp is in range");
+        let now = Timestamp::from_second(self.seconds).expect("the timestamp is in range");
         k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(now)
     }
 

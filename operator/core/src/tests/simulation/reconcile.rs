@@ -10,6 +10,7 @@ use std::time::Duration;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{CrdbCluster, CrdbClusterStatus, Membership};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 
 use super::Intent;
 use super::images::Binary;
@@ -124,7 +125,7 @@ impl Simulation {
     }
 
     fn time(&self) -> Time {
-        Time(jiff::Timestamp::from_second(self.world.now).expect("the timestamp is in range"))
+        Time(Timestamp::from_second(self.world.now).expect("the timestamp is in range"))
     }
 
     fn write(
