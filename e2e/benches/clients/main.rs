@@ -24,7 +24,7 @@ use tokio::process::Command;
 use tokio::time::{Instant, sleep_until, timeout};
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/clients");
-const PYTHON_PACKAGES: &str = "psycopg[binary]==3.3.9 psycopg-pool==3.3.3";
+const PYTHON_PACKAGES: &str = "psycopg[binary]==3.3.11 psycopg-pool==3.3.4";
 const JAVA_PACKAGES: [&str; 3] = [
     "com.zaxxer:HikariCP:7.1.0",
     "org.postgresql:postgresql:42.7.15",
