@@ -1,6 +1,6 @@
 //! sqlx against the node at DATABASE_URL.
 
-use sqlx::{Executor as _, PgPool, query, query_as};
+use sqlx::{Executor as _, PgPool, SqlSafeStr as _, query, query_as};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -14,7 +14,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let row: (i64, String, Vec<String>) = query_as(select).fetch_one(&db).await?;
     assert_eq!(row, (1, "b".to_owned(), vec!["a".to_owned()]));
     // The request that sqlx's macros send at compile time.
-    let described = db.describe(select).await?;
+    let described = db.describe(select.into_sql_str()).await?;
     assert_eq!((described.nullable(0), described.nullable(1)), (Some(false), Some(true)));
     assert_eq!(query("DELETE FROM item").execute(&db).await?.rows_affected(), 1);
     Ok(())
