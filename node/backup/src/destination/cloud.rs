@@ -87,6 +87,8 @@ pub(super) fn gcs(
             .ok_or_else(|| Error::invalid("CREDENTIALS must be a service account key in base64"))?;
         builder = builder.with_service_account_key(key);
     }
+    // Batches belong to the JSON API, and an endpoint may serve only the XML API.
+    builder = builder.with_disable_bulk_delete(true);
     finish(uri, builder.with_bucket_name(&uri.bucket).build())
 }
 
