@@ -208,7 +208,7 @@ async fn deletion_is_protected() -> Result<()> {
 /// Every flag of `crdb start` is either allowed in `extraArgs` or reserved for the operator.
 #[test]
 fn every_flag_of_a_node_is_free_or_reserved() -> Result<()> {
-    let binary = crate::fixture::binary("crdb")?;
+    let binary = crdb_workload::process::built_binary("crdb")?;
     let output = std::process::Command::new(binary).args(["start", "--help"]).output()?;
     let help = String::from_utf8(output.stdout)?;
     let names = help.split_whitespace().filter_map(|word| word.strip_prefix("--"));

@@ -13,6 +13,7 @@ use crdb_api::conditions;
 use crdb_api::v1alpha1::{CrdbCluster, CrdbClusterStatus};
 use crdb_testkit::Timeout;
 use crdb_workload::ports::reserve_port;
+use crdb_workload::process::built_binary;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod, Service, ServiceAccount};
@@ -180,7 +181,8 @@ impl Fixture {
         ];
         args.extend(more.iter().map(|arg| (*arg).to_owned()));
         let env = [("KUBECONFIG", self.kubeconfig.display().to_string())];
-        self.operator = Some(Process::start(&binary("crdb-operator")?, &args, &env, &self.log())?);
+        self.operator =
+            Some(Process::start(&built_binary("crdb-operator")?, &args, &env, &self.log())?);
         Ok(())
     }
 
@@ -247,7 +249,7 @@ impl Fixture {
     /// Starts the kubectl plugin in this namespace, without a terminal.
     pub(crate) fn start_plugin(&self, args: &[&str]) -> Result<Plugin> {
         let output = NamedTempFile::new()?;
-        let mut command = Command::new(binary("kubectl-crdb")?);
+        let mut command = Command::new(built_binary("kubectl-crdb")?);
         command.args(args).args(["--namespace", &self.namespace]).kill_on_drop(true);
         command.env("KUBECONFIG", self.plane.kubeconfig("admin")).stdin(Stdio::null());
         command.envs(self.plugin_env.iter().cloned());
@@ -476,15 +478,6 @@ pub(crate) async fn grant_lease_access(client: &Client, namespace: &str) -> Resu
         control_plane::apply(client, &serde_json::from_value(object)?).await?;
     }
     Ok(())
-}
-
-/// Returns the path of a binary in this test's target directory.
-pub(crate) fn binary(name: &str) -> Result<PathBuf> {
-    let test = std::env::current_exe()?;
-    let dir = test.parent().and_then(|deps| deps.parent()).context("a target directory")?;
-    let binary = dir.join(name);
-    ensure!(binary.exists(), "{} is missing: run cargo build --bins first", binary.display());
-    Ok(binary)
 }
 
 async fn http_get(port: u16, path: &str) -> Result<String> {

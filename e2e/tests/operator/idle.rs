@@ -9,6 +9,7 @@ use crdb_api::conditions;
 use crdb_api::v1alpha1::CrdbCluster;
 use crdb_testkit::Timeout;
 use crdb_workload::ports::reserve_port;
+use crdb_workload::process::built_binary;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Client;
 use kube::api::{Api, DynamicObject, ListParams, PostParams};
@@ -17,7 +18,7 @@ use tokio::task::JoinSet;
 
 use crate::control_plane::{self, SharedControlPlane};
 use crate::database::Database;
-use crate::fixture::{binary, grant_lease_access, spec};
+use crate::fixture::{grant_lease_access, spec};
 use crate::kubelet;
 use crate::process::Process;
 
@@ -101,7 +102,8 @@ async fn idle() -> Result<()> {
         format!("--node-address={{podIP}}:{port}"),
     ];
     let env = [("KUBECONFIG", plane.kubeconfig("operator").display().to_string())];
-    let operator = Process::start(&binary("crdb-operator")?, &args, &env, &plane.log("idle"))?;
+    let operator =
+        Process::start(&built_binary("crdb-operator")?, &args, &env, &plane.log("idle"))?;
     let mut databases = grow(&client, port, 0, 1).await?;
     print_usage(plane, &operator, 1).await?;
     // In batches, because starting 49 clusters at once starves the API server.

@@ -22,16 +22,15 @@ use crate::security::{Credentials, TestCa};
 
 /// Returns the binary under test: `CRDB_BIN`, or the `crdb` in the target directory.
 pub fn binary() -> Result<PathBuf> {
-    if let Some(path) = std::env::var_os("CRDB_BIN") {
-        return Ok(path.into());
-    }
-    // Binaries are in the profile's directory, and tests one level below it.
+    std::env::var_os("CRDB_BIN").map_or_else(|| built_binary("crdb"), |path| Ok(path.into()))
+}
+
+/// Returns a binary that cargo has built with the same profile as this program.
+pub fn built_binary(name: &str) -> Result<PathBuf> {
+    // Binaries are in the profile's directory, and tests in `build/PACKAGE/HASH/out` below it.
     let own = std::env::current_exe()?;
-    let path =
-        own.ancestors().skip(1).take(2).map(|dir| dir.join("crdb")).find(|path| path.exists());
-    path.with_context(|| {
-        format!("no crdb next to {}: run `cargo build -p crdb` first", own.display())
-    })
+    let path = own.ancestors().skip(1).take(5).map(|dir| dir.join(name)).find(|it| it.is_file());
+    path.with_context(|| format!("no {name} for {}: run `cargo build --bins` first", own.display()))
 }
 
 /// Returns the command that runs `program` under `launcher`, or directly if that is empty.
