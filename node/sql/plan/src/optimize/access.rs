@@ -19,12 +19,10 @@ use crate::logical::TableScan;
 use crate::logical::scalar::{columns_of, rename};
 use crate::physical::{
     Access, ConditionUse, Constraint, IndexHint, IndexPlan, KeyLookup, KeySpace, Plan, Scan,
-    ScanChoice, ScanOrder, implies,
+    ScanChoice, ScanOrder, UNION_BRANCHES, implies,
 };
 use crate::rewrite::{is_contradiction, is_test};
 
-/// The maximum number of OR branches that are read through separate indexes.
-const UNION_BRANCHES: usize = 64;
 /// The maximum number of ORs of a scan for which a union is tried. Each try copies all conditions.
 const UNIONS_TRIED: usize = 16;
 /// The maximum nesting depth of unions.
@@ -56,6 +54,12 @@ struct Candidate {
 }
 
 impl Candidate {
+    /// Whether it is an index union whose branches each read one unique key.
+    fn is_union_of_points(&self) -> bool {
+        matches!(&self.scan.access, Access::Union(scans)
+            if scans.iter().all(|it| it.constraint.is_single_key(it.key_space())))
+    }
+
     /// Returns the work and the round trips for reading a share of the rows.
     fn work(&self, fraction: f64) -> (f64, f64) {
         let seeks =
@@ -221,8 +225,14 @@ impl Selection<'_> {
         let (space, (combinations, is_final)) = (scan.key_space(), scan.constraint.combinations());
         let more = scan.constraint.slot().map_or(LIST_VALUES, |slot| estimator.rows_of_slot(slot));
         let keys = float(combinations) * if is_final { 1.0 } else { more };
+        // An index may have only some of the columns of an OR's branches.
+        let branches = scan.constraint.branch_condition(space);
+        let narrowing = used().enumerate().map(|(nth, (it, used))| match &branches {
+            Some((position, part)) if *position == nth => (part, used),
+            _ => (it, used),
+        });
         let narrowing =
-            used().filter(|(it, used)| *used != ConditionUse::Unused && !predicate.contains(it));
+            narrowing.filter(|(it, used)| *used != ConditionUse::Unused && !predicate.contains(it));
         let of_index =
             if predicate.is_empty() { 1.0 } else { self.share(predicate).min(PARTIAL_SHARE) };
         let rows = table_rows(&scan.table).max(SMALL_TABLE_ROWS) * of_index;
@@ -343,6 +353,10 @@ impl Selection<'_> {
             let ors = self.conditions.iter().filter(|it| matches!(it, Expr::Or(..)));
             candidates.extend(ors.take(UNIONS_TRIED).filter_map(|it| self.union(it)));
         }
+        // The size of a partial index is a guess, while a few unique keys are sure to be cheap.
+        if candidates.iter().any(Candidate::is_union_of_points) {
+            candidates.retain(|it| !it.scan.is_full() || it.scan.index().is_none());
+        }
         candidates
     }
 
@@ -357,14 +371,20 @@ impl Selection<'_> {
             ..Scan::new(&self.base.table, self.base.points)
         };
         base.needed = (0..base.needed.len()).map(|at| base.table.is_key_column(at)).collect();
-        // The other equalities may be the leading columns of the branches' indexes.
-        let shared = self.conditions.iter().filter(|it| matches!(it, Expr::Compare(CmpOp::Eq, ..)));
+        // The other conditions may fix the leading columns of the branches' indexes, or imply their
+        // predicates.
+        let predicates = || self.base.indexes.iter().flat_map(|it| &it.conditions);
+        let shared = Vec::from_iter(self.conditions.iter().filter(|it| match it {
+            Expr::Compare(CmpOp::Eq, ..) => true,
+            Expr::Or(..) => false,
+            _ => predicates().any(|predicate| implies(std::slice::from_ref(it), predicate)),
+        }));
         let (mut scans, mut entries, mut search) = (Vec::new(), 0.0, 0.0);
         for branch in branches {
             self.optimizer.settings.interrupt.check().ok()?;
             let unions = self.unions + 1;
             let conditions: Vec<Expr> =
-                branch.and_operands().into_iter().chain(shared.clone()).cloned().collect();
+                branch.and_operands().into_iter().chain(shared.iter().copied()).cloned().collect();
             let mut candidates =
                 Selection { base: &base, conditions: &conditions, order: &[], unions, ..*self }
                     .candidates();

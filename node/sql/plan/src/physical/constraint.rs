@@ -7,9 +7,10 @@ use crdb_keys::{Key, Span, encoding as prim, layout};
 use crdb_sql_catalog::encoding::encode_key_datum;
 use crdb_sql_catalog::{KeyColumn, TableDesc};
 use crdb_sql_expr::{CmpOp, EvalCtx, Expr};
-use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, Result, Row, RowSet, SqlError, SqlState, SqlType};
 
 use super::bounds::{Bound, KeyExpr, comparison, time_keys};
+use super::branch_values::BranchValues;
 use super::key_space::KeySpace;
 use super::padding::Padding;
 
@@ -25,6 +26,8 @@ enum Values {
         slot: usize,
         column: usize,
     },
+    /// All such parts of a constraint come from the same branch of the same OR.
+    OfBranches(BranchValues),
 }
 
 #[derive(Clone, Debug)]
@@ -151,13 +154,24 @@ impl Constraint {
             let found = conditions.iter().zip(&mut uses).filter_map(|(condition, used)| {
                 Some((constraint.part_for(condition, column, space.padding(column))?, used))
             });
+            // Beside the branches of an OR, another list would multiply the keys.
+            let has_branches = constraint.branches().next().is_some();
+            let found = found.filter(|(part, _)| !has_branches || part.values.is_single());
             let rank = |part: &KeyPart| match part.values {
                 Values::Equal(_) | Values::Null => 0,
                 // The keys of a lookup join, which have the last slots, are the fewest.
                 Values::Slot { slot, .. } => usize::MAX - 1 - slot,
-                Values::In(_) | Values::AnyOf(_) => usize::MAX,
+                Values::In(_) | Values::AnyOf(_) | Values::OfBranches(_) => usize::MAX,
             };
-            let Some((part, used)) = found.min_by_key(|(part, _)| rank(part)) else { break };
+            let Some((part, used)) = found.min_by_key(|(part, _)| rank(part)) else {
+                let Some(it) = constraint.branch_values(space, max, conditions, column) else {
+                    break;
+                };
+                uses.get_mut(it.condition).into_iter().for_each(|it| *it = ConditionUse::Narrows);
+                let values = Values::OfBranches(it);
+                constraint.parts.push(KeyPart { values, padding: Padding::Exact, is_exact: false });
+                continue;
+            };
             if let Values::In(list) = &part.values {
                 points = points.saturating_mul(list.len());
                 if points > max {
@@ -195,8 +209,38 @@ impl Constraint {
         (!is_other_slot).then_some(part)
     }
 
+    /// Returns the values of the next column in a long OR, unless that gives more than `max` keys.
+    fn branch_values(
+        &self,
+        space: KeySpace<'_>,
+        max: usize,
+        conditions: &[Expr],
+        column: &Expr,
+    ) -> Option<BranchValues> {
+        if let Some(BranchValues { condition, .. }) = self.branches().next() {
+            return BranchValues::of((*condition, conditions.get(*condition)?), column);
+        }
+        let (keys, is_final) = self.combinations();
+        let keys = keys.saturating_mul(space.prefix_count());
+        let mut found = conditions.iter().enumerate().filter_map(|it| BranchValues::of(it, column));
+        found.find(|it| is_final && keys.saturating_mul(it.values.len()) <= max)
+    }
+
+    fn branches(&self) -> impl Iterator<Item = &BranchValues> {
+        self.parts.iter().filter_map(|part| part.values.branches())
+    }
+
+    /// Returns the position of the OR whose branches give keys, and the part of it that they use.
+    pub(crate) fn branch_condition(&self, space: KeySpace<'_>) -> Option<(usize, Expr)> {
+        let position = self.branches().next()?.condition;
+        let columns = self.parts.iter().zip(space.key());
+        let columns = columns.filter_map(|(part, column)| Some((part.values.branches()?, column)));
+        Some((position, BranchValues::condition_on(&Vec::from_iter(columns))?))
+    }
+
     fn condition_use(&self, is_exact: bool) -> ConditionUse {
-        if is_exact && self.slot().is_none() { ConditionUse::Covers } else { ConditionUse::Narrows }
+        let is_complete = self.slot().is_none() && self.branches().next().is_none();
+        if is_exact && is_complete { ConditionUse::Covers } else { ConditionUse::Narrows }
     }
 
     /// Returns the bounds from a row comparison that begins with fixed columns at their values, as
@@ -299,8 +343,9 @@ impl Constraint {
     /// Returns the number of combinations of the values that the statement itself lists, and
     /// whether it is final, because no array or slot adds any.
     pub(crate) fn combinations(&self) -> (usize, bool) {
-        self.parts.iter().fold((1, true), |(count, is_final), part| match &part.values {
-            Values::Equal(_) | Values::Null => (count, is_final),
+        let branches = self.branches().next().map_or(1, |it| it.values.len());
+        self.parts.iter().fold((branches, true), |(count, is_final), part| match &part.values {
+            Values::Equal(_) | Values::Null | Values::OfBranches(_) => (count, is_final),
             Values::In(list) => (count.saturating_mul(list.len()), is_final),
             Values::AnyOf(Expr::Const(Datum::Array(it))) => {
                 (count.saturating_mul(it.items.len()), is_final)
@@ -316,8 +361,7 @@ impl Constraint {
 
     /// Returns the number of leading key columns that have a single value.
     pub(crate) fn equal_columns(&self) -> usize {
-        let is_equal =
-            |it: &&KeyPart| !self.fans_out && matches!(it.values, Values::Equal(_) | Values::Null);
+        let is_equal = |it: &&KeyPart| !self.fans_out && it.values.is_single();
         self.parts.iter().take_while(is_equal).count()
     }
 
@@ -407,15 +451,25 @@ impl Constraint {
     /// Returns a key prefix for each combination of the listed values, and whether all are used.
     fn prefixes(&self, space: KeySpace<'_>, ctx: &EvalCtx<'_>) -> Result<(Vec<Vec<u8>>, bool)> {
         let max = ctx.env.node.limits.points;
-        // Each prefix comes with the row of the slot that it has values from.
+        let copies = space.prefix_count();
+        let (branches, mut branch_columns) = (self.branch_rows(ctx, copies)?, 0..);
+        // Each prefix comes with the row of the slot, or the branch, that it has values from.
         let mut prefixes: Vec<(Vec<u8>, Option<&Row>)> =
             space.prefixes().into_iter().map(|it| (it, None)).collect();
         let keys = |all: Vec<(Vec<u8>, _)>| all.into_iter().map(|(key, _)| key).collect();
         let mut has_rows = false;
         for (part, column) in self.parts.iter().zip(space.columns()) {
-            if let Values::Slot { slot, column: at } = part.values {
+            let source = match part.values {
+                Values::Slot { slot, column } => Some((Some(slot), column)),
+                Values::OfBranches(_) => branch_columns.next().map(|at| (None, at)),
+                _ => None,
+            };
+            if let Some((slot, at)) = source {
                 if !std::mem::replace(&mut has_rows, true) {
-                    let rows = ctx.slot_rows(slot)?.in_memory();
+                    let rows = match slot {
+                        Some(slot) => ctx.slot_rows(slot)?.in_memory(),
+                        None => Some(&branches),
+                    };
                     let Some(rows) =
                         rows.filter(|it| prefixes.len().saturating_mul(it.len()) <= max)
                     else {
@@ -455,6 +509,17 @@ impl Constraint {
             prefixes = each.map(extend).collect();
         }
         Ok((keys(prefixes), true))
+    }
+
+    /// Returns the values that each branch of the OR gives to the key, unless one is NULL.
+    fn branch_rows(&self, ctx: &EvalCtx<'_>, copies: usize) -> Result<RowSet> {
+        let mut rows: Vec<Row> = Vec::new();
+        for part in self.parts.iter().filter(|it| it.values.branches().is_some()) {
+            let values = part.values.evaluate(ctx, copies)?;
+            rows.resize(values.len(), Row::new());
+            rows.iter_mut().zip(values).for_each(|(row, value)| row.push(value));
+        }
+        Ok(rows.into_iter().filter(|row| !row.iter().any(Datum::is_null)).collect())
     }
 
     /// Encodes the bounds on `columns`. Returns `None` if no row can satisfy one.
@@ -521,7 +586,16 @@ impl KeyPart {
 }
 
 impl Values {
-    /// Returns the values other than NULL. Fails unless `copies` of each fit into memory.
+    fn is_single(&self) -> bool {
+        matches!(self, Self::Equal(_) | Self::Null)
+    }
+
+    fn branches(&self) -> Option<&BranchValues> {
+        if let Self::OfBranches(it) = self { Some(it) } else { None }
+    }
+
+    /// Returns the values other than NULL, or one for each branch. Fails unless `copies` of each
+    /// fit into memory.
     fn evaluate(&self, ctx: &EvalCtx<'_>, copies: usize) -> Result<Vec<Datum>> {
         let (limit, mut bytes) = (ctx.env.node.limits.listed_key_bytes, 0usize);
         let mut counted = |value: Datum| {
@@ -536,7 +610,7 @@ impl Values {
         let mut values = match self {
             Self::Null => return Ok(vec![Datum::Null]),
             Self::Equal(e) => vec![counted(e.eval(ctx, &[])?)?],
-            Self::In(list) => {
+            Self::In(list) | Self::OfBranches(BranchValues { values: list, .. }) => {
                 list.iter().map(|e| counted(e.eval(ctx, &[])?)).collect::<Result<_>>()?
             }
             Self::AnyOf(e) => match e.eval(ctx, &[])? {
@@ -547,7 +621,7 @@ impl Values {
             },
             Self::Slot { .. } => Vec::new(),
         };
-        values.retain(|v| !v.is_null());
+        values.retain(|v| !v.is_null() || self.branches().is_some());
         Ok(values)
     }
 }

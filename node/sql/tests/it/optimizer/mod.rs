@@ -6,6 +6,7 @@ mod explain;
 mod generator;
 mod guards;
 mod index_expressions;
+mod key_lists;
 mod limit_fallback;
 mod locking_subqueries;
 mod lookup_fallback;

@@ -1,0 +1,82 @@
+//! Fetches of rows by lists of composite keys.
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+use super::rows_read::total;
+use crate::harness::{Cluster, block_on, rows};
+
+/// A third of the documents belong to the first of 50 tenants, and every twentieth is deleted.
+const SCHEMA: &str = "
+    CREATE TABLE doc (org int, n int, slug text, deleted int, v int, w int, PRIMARY KEY (org, n),
+        INDEX (v, w DESC, n));
+    CREATE UNIQUE INDEX ON doc (org, slug) WHERE deleted IS NULL;
+    INSERT INTO doc SELECT CASE WHEN n % 3 = 0 THEN 0 ELSE n % 50 END, n, 's' || n,
+        CASE WHEN n % 20 = 0 THEN 1 END, nullif(n % 7, 6), nullif(n % 11, 10)
+        FROM generate_series(1, 2000) n";
+
+fn list(count: u64, row: impl Fn(u64, u64) -> String) -> String {
+    Vec::from_iter((1..=count).map(|n| row(if n % 3 == 0 { 0 } else { n % 50 }, n))).join(", ")
+}
+
+#[test]
+fn a_list_of_any_length_reads_at_most_three_rows_for_each_key() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    let mut run = |sql: &str| block_on(rows(&mut session, sql));
+    run(SCHEMA);
+    for statistics in ["SELECT 1", "ANALYZE"] {
+        run(statistics);
+        for count in [2, 19, 65, 100] {
+            let keys = list(count, |org, n| format!("({org}, {n})"));
+            let slugs = list(count, |org, n| format!("({org}, 's{n}')"));
+            let by_slug = format!("FROM doc WHERE deleted IS NULL AND (org, slug) IN ({slugs})");
+            assert_eq!(run(&format!("SELECT v {by_slug}")).len() as u64, count - count / 20);
+            for statement in [
+                format!("SELECT * FROM doc WHERE (org, n) IN ({keys})"),
+                format!("UPDATE doc SET w = w WHERE (org, n) IN ({keys})"),
+                format!("SELECT * {by_slug}"),
+            ] {
+                let plan = run(&format!("EXPLAIN ANALYZE {statement}"));
+                assert!(total(&plan, "rows read") <= 3 * count, "{statement}: {plan:#?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn lists_find_the_same_rows_as_a_full_scan() {
+    let seed = crdb_testkit::seed();
+    let mut rng = StdRng::seed_from_u64(seed);
+    for cluster in [Cluster::of_seed(1, seed), Cluster::with_random_limits(1, seed)] {
+        let cluster = cluster.upgraded();
+        let (mut on, mut off) = (cluster.session(0), cluster.session(0));
+        block_on(rows(&mut on, &SCHEMA.replace("2000", "200")));
+        block_on(rows(&mut off, "SET enable_optimizer = off"));
+        for (columns, hint, rest) in [
+            ("org, n", "primary", "true"),
+            ("n, org", "primary", "n > 20"),
+            ("org, v", "primary", "n IN (3, 6, 9, 10, 11)"),
+            ("n, v", "primary", "org IN (0, 1, 2)"),
+            ("v, w", "doc_v_w_n_idx", "n BETWEEN 20 AND 150"),
+            ("v, n", "doc_v_w_n_idx", "w = 3"),
+            ("v, n", "doc_v_w_n_idx", "w IS NULL"),
+            ("w, n", "doc_v_w_n_idx", "v = ANY (ARRAY[1, 2, NULL])"),
+        ] {
+            let mut values = vec!["NULL".to_owned()];
+            values.extend((0..12).map(|it| it.to_string()));
+            let count = rng.random_range(60..130);
+            let mut value = || values.choose(&mut rng).unwrap().clone();
+            let keys = Vec::from_iter((0..count).map(|_| format!("({}, {})", value(), value())));
+            for order in ["org, n", "v DESC, w, n DESC LIMIT 7"] {
+                let query = format!(
+                    "SELECT * FROM doc@{hint} WHERE ({columns}) IN ({}) AND {rest} ORDER BY {order}",
+                    keys.join(", ")
+                );
+                let expected = block_on(rows(&mut off, &query));
+                assert_eq!(block_on(rows(&mut on, &query)), expected, "{query}");
+            }
+        }
+    }
+}
