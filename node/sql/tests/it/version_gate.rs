@@ -77,6 +77,29 @@ fn new_syntax_is_stored_only_after_the_finalization() {
 }
 
 #[test]
+fn a_long_list_of_rows_is_stored_only_after_the_finalization() {
+    let cluster = Cluster::new(1);
+    cluster.set_version(Version::SCALE);
+    let mut session = cluster.session(0);
+    must(&mut session, TABLE);
+    let test = |rows: usize| format!("(k, f) IN ({})", vec!["(1, 2)"; rows].join(", "));
+    let definitions = |rows: usize| {
+        [
+            format!("CREATE VIEW v{rows} AS SELECT k FROM t WHERE {}", test(rows)),
+            format!("ALTER TABLE t ADD CHECK ({})", test(rows)),
+        ]
+    };
+    for (short, long) in definitions(1000).iter().zip(definitions(1001)) {
+        must(&mut session, short);
+        assert_eq!(code(&mut session, &long), "55000");
+    }
+    cluster.set_version(Version::V0_2);
+    for long in definitions(1001) {
+        must(&mut session, &long);
+    }
+}
+
+#[test]
 fn expressions_are_printed_as_the_earlier_release_parses_them() {
     for (given, printed) in [
         (r#"s::text COLLATE "C""#, r#"(s::text) COLLATE "C""#),

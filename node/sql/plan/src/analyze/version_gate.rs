@@ -21,6 +21,8 @@ const VIRTUAL_TABLES: &[&str] =
     &["audit_settings", "column_privileges", "external_connection_grants"];
 /// The one column that 0.2 adds to a virtual table, as its schema and name.
 const VIRTUAL_COLUMN: (&str, &str) = (CRDB_INTERNAL, "notices");
+/// The longest list of rows that 0.1-10 is known to analyze. A longer one can overflow its stack.
+const ROW_LIST_MAX: usize = 1000;
 
 /// Returns the text of a string constant.
 fn literal(value: &Typed) -> Option<&str> {
@@ -51,7 +53,9 @@ impl Visitor for NewSyntax {
                 ast::Quantifier::Query(query) => query,
                 ast::Quantifier::Array(_) => return,
             },
-            ast::Expr::InList { list, .. } => {
+            ast::Expr::InList { expr, list, .. } => {
+                let is_long = matches!(**expr, ast::Expr::Row(..)) && list.len() > ROW_LIST_MAX;
+                self.note(is_long, "such a long list of rows");
                 let first = list.first().map(|it| match it {
                     ast::Expr::Subscript { expr, .. } => expr.to_string(),
                     other => other.to_string(),
