@@ -18,10 +18,8 @@ pub(super) struct BranchValues {
 impl BranchValues {
     /// Returns the values of `column`, if `or` is long and each of its branches has one.
     pub(super) fn of((condition, or): (usize, &Expr), column: &Expr) -> Option<Self> {
-        let branches = or.or_operands();
-        if branches.len() <= UNION_BRANCHES {
-            return None;
-        }
+        let branches = matches!(or, Expr::Or(..)).then(|| or.or_operands());
+        let branches = branches.filter(|it| it.len() > UNION_BRANCHES)?;
         let equal = |e| match comparison(e, &|it| it == column)? {
             (CmpOp::Eq, value) => Some(value.clone()),
             _ => None,
