@@ -1,5 +1,6 @@
 //! Fetches of rows by lists of composite keys.
 
+use crdb_sql::Limits;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -46,9 +47,26 @@ fn a_list_of_any_length_reads_at_most_three_rows_for_each_key() {
 }
 
 #[test]
+fn a_list_over_the_limit_on_keys_becomes_a_filter() {
+    let change = |_| Limits { points: 150, ..Limits::default() };
+    let cluster = Cluster::with_changed_limits(1, crdb_testkit::seed(), change).upgraded();
+    let mut session = cluster.session(0);
+    let mut run = |sql: &str| block_on(rows(&mut session, sql));
+    run(&SCHEMA.replace("2000", "300"));
+    for (count, spans) in [(150, "point lookup"), (151, "FULL SCAN")] {
+        let keys = list(count, |org, n| format!("({org}, {n})"));
+        let query = format!("SELECT n FROM doc@primary WHERE (org, n) IN ({keys}) ORDER BY n");
+        let plan = run(&format!("EXPLAIN {query}"));
+        assert!(plan.iter().any(|it| it.contains(spans)), "{count}: {plan:#?}");
+        assert_eq!(run(&query), Vec::from_iter((1..=count).map(|n| n.to_string())));
+    }
+}
+
+#[test]
 fn lists_find_the_same_rows_as_a_full_scan() {
     let seed = crdb_testkit::seed();
     let mut rng = StdRng::seed_from_u64(seed);
+    let mut found = 0;
     for cluster in [Cluster::of_seed(1, seed), Cluster::with_random_limits(1, seed)] {
         let cluster = cluster.upgraded();
         let (mut on, mut off) = (cluster.session(0), cluster.session(0));
@@ -76,7 +94,9 @@ fn lists_find_the_same_rows_as_a_full_scan() {
                 );
                 let expected = block_on(rows(&mut off, &query));
                 assert_eq!(block_on(rows(&mut on, &query)), expected, "{query}");
+                found += expected.len();
             }
         }
     }
+    assert!(found > 0);
 }
