@@ -65,7 +65,10 @@ impl Cursor<'_> {
             | "UNION" | "INTERSECT" | "EXCEPT" | "INTO" | "RETURNING" | "WITH" => true,
             "ON" => self.lexeme(1).is("CONFLICT"),
             "FOR" => self.lexeme(1).is_any(&["UPDATE", "NO", "SHARE", "KEY", "READ"]),
-            "WINDOW" => self.is_name_at(1),
+            "WINDOW" => {
+                let has_definition = self.lexeme(2).is("AS") && self.peek_nth(3) == Token::LParen;
+                self.is_name_at(1) || self.peek_nth(1) == Token::Word && has_definition
+            }
             "AS" => self.at_words(&["AS", "OF", "SYSTEM"]),
             _ => false,
         }
