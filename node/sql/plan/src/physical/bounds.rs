@@ -1,5 +1,5 @@
 //! The bounds on an index key that follow from conditions: from comparisons, row comparisons,
-//! patterns, and comparisons of a date or a timestamp with another type.
+//! patterns, and comparisons of a date, a timestamp or a `char(n)` as another type.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +8,7 @@ use crdb_sql_expr::{CmpOp, EvalCtx, Expr, FuncRef};
 use crdb_value::cast::{cast, to_local};
 use crdb_value::{Datum, Result, SqlType};
 
+use super::padding::is_stripped;
 use super::prefix::required_prefix;
 
 /// The maximum number of OR branches that a row comparison is recognized in.
@@ -63,6 +64,7 @@ impl Bound {
     pub(super) fn implied(condition: &Expr, (column, descending): &KeyExpr) -> Vec<Self> {
         let mut bounds = pattern_bounds(condition, column);
         bounds.extend(time_bounds(condition, column));
+        bounds.extend(padded_bounds(condition, column));
         bounds.into_iter().filter_map(|(op, value)| Self::new(op, value, *descending)).collect()
     }
 
@@ -77,12 +79,12 @@ impl Bound {
         found.into_iter().flatten().filter(is_new).chain(widened.into_iter().flatten()).collect()
     }
 
-    /// Returns the bounds that follow from an OR whose branches compare a date or a timestamp as a
-    /// wider type. The conversion is not exact, so they have no further columns.
+    /// Returns the bounds that follow from an OR whose branches compare a date, a timestamp or a
+    /// `char(n)` as another type. The conversion is not exact, so they have no further columns.
     fn of_widened_row(condition: &Expr, first: &KeyExpr) -> Vec<Self> {
         let mut wide = None;
         condition.any(&mut |e| {
-            wide = widened(e, &first.0).map(|_| e.clone());
+            wide = (widened(e, &first.0).is_some() || is_stripped(e, &first.0)).then(|| e.clone());
             wide.is_some()
         });
         let Some(wide) = wide else { return Vec::new() };
@@ -167,6 +169,35 @@ fn pattern_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
     bounds
 }
 
+/// Converts a text to an upper bound on the padded forms of all texts up to it. Padding can only
+/// exceed a control character, and `!` follows the space.
+static PADDED_BOUND: Builtin = Builtin::new("padded_bound", &[], SqlType::Unknown, |_, args| {
+    let [Datum::Text(text)] = args else { return Ok(Datum::Null) };
+    Ok(Datum::text(format!("{}!", text.split(|it| it < ' ').next().unwrap_or_default())))
+});
+
+/// Returns the bounds that follow from the comparison of a `char(n)` without its padding.
+fn padded_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
+    let Some((op, value)) = comparison(condition, &|e| is_stripped(e, column)) else {
+        return Vec::new();
+    };
+    inclusive_bounds(op, |op| match op {
+        CmpOp::LtEq => Expr::Call(FuncRef(&PADDED_BOUND), vec![value.clone()]),
+        _ => value.clone(),
+    })
+}
+
+/// Returns the `>=` and `<=` that follow from `op`, each with the value that `convert` gives it.
+fn inclusive_bounds(op: CmpOp, convert: impl Fn(CmpOp) -> Expr) -> Vec<(CmpOp, Expr)> {
+    let ops = match op {
+        CmpOp::Eq => &[CmpOp::GtEq, CmpOp::LtEq][..],
+        CmpOp::Gt | CmpOp::GtEq => &[CmpOp::GtEq],
+        CmpOp::Lt | CmpOp::LtEq => &[CmpOp::LtEq],
+        CmpOp::NotEq => &[],
+    };
+    ops.iter().map(|op| (*op, convert(*op))).collect()
+}
+
 /// Returns the local times that can compare as equal to a timestamp, in ascending order. They
 /// differ only near a change of the zone's offset.
 fn local_times(ctx: &EvalCtx<'_>, value: &Datum) -> Option<[i64; 3]> {
@@ -249,14 +280,8 @@ fn time_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
     else {
         return Vec::new();
     };
-    let bound = |op: CmpOp| {
+    inclusive_bounds(op, |op| {
         let flags = [is_date, op == CmpOp::LtEq].map(|it| Expr::Const(Datum::Bool(it)));
-        (op, Expr::Call(FuncRef(&TIME_BOUND), [value.clone()].into_iter().chain(flags).collect()))
-    };
-    match op {
-        CmpOp::Eq => vec![bound(CmpOp::GtEq), bound(CmpOp::LtEq)],
-        CmpOp::Gt | CmpOp::GtEq => vec![bound(CmpOp::GtEq)],
-        CmpOp::Lt | CmpOp::LtEq => vec![bound(CmpOp::LtEq)],
-        CmpOp::NotEq => Vec::new(),
-    }
+        Expr::Call(FuncRef(&TIME_BOUND), [value.clone()].into_iter().chain(flags).collect())
+    })
 }

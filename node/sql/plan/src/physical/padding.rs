@@ -1,4 +1,4 @@
-//! The trailing spaces that a foreign key with a `char(n)` column ignores.
+//! The trailing spaces that comparisons and foreign keys with a `char(n)` column ignore.
 
 use crdb_sql_expr::Expr;
 use crdb_value::{Datum, SqlType, TypeSpec};
@@ -50,4 +50,10 @@ impl Padding {
         let spaces = " ".repeat(width.saturating_sub(text.chars().count()));
         Datum::text(format!("{text}{spaces}"))
     }
+}
+
+/// Whether `e` is a `char(n)` column without its padding.
+pub(super) fn is_stripped(e: &Expr, column: &Expr) -> bool {
+    matches!(e, Expr::Cast { expr, from: SqlType::Bpchar, to, .. }
+        if **expr == *column && to.ty == SqlType::Text && to.typmod < 0)
 }
