@@ -24,6 +24,7 @@ use super::mutability::is_mutable;
 use super::names::{column_id, generated_name};
 use super::raw::{Raw, Typed, lower};
 use super::scope::{Clause, stored_scope};
+use crate::logical::scalar::is_relative_time;
 use crate::physical::{IndexHint, IndexPlan, Scan};
 use crate::rewrite::{is_test, simplified};
 
@@ -72,8 +73,7 @@ pub(super) fn parse_stored(text: &str) -> Result<ast::Expr> {
 fn literal_time(e: &Raw, env: &Env) -> Option<Raw> {
     let Raw::Cast { expr, from: SqlType::Unknown, to, .. } = e else { return None };
     let Raw::Const(value) = &**expr else { return None };
-    let text = value.as_str()?.to_ascii_lowercase();
-    let is_relative = ["now", "today", "tomorrow", "yesterday"].iter().any(|it| text.contains(it));
+    let is_relative = is_relative_time(value.as_str()?);
     let is_time = match to.ty {
         SqlType::Array(elem) => elem.category() == Category::DateTime && !is_relative,
         ty => ty == SqlType::TimestampTz,

@@ -28,6 +28,12 @@ pub(crate) fn folded(e: &Expr, env: &Env, bytes: &mut usize) -> Option<Datum> {
     Some(value)
 }
 
+/// Whether the text of a date or a time depends on the clock.
+pub(crate) fn is_relative_time(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    ["now", "today", "tomorrow", "yesterday"].iter().any(|it| text.contains(it))
+}
+
 fn depth(e: &Expr) -> usize {
     let mut below = 0;
     e.each_child(&mut |part| below = below.max(maybe_grow(|| depth(part))));

@@ -8,7 +8,7 @@ use crdb_value::datetime::{TS_INFINITY, TS_NEG_INFINITY};
 use crdb_value::stack::maybe_grow;
 use crdb_value::{Datum, SqlType};
 
-use crate::logical::scalar::{folded, may_fail, reads};
+use crate::logical::scalar::{folded, is_relative_time, may_fail, reads};
 use crate::logical::{ColumnId, ColumnIds, Node, Op, Query};
 
 const TRUE: Expr = Expr::Const(Datum::Bool(true));
@@ -35,7 +35,8 @@ pub(crate) fn bind_parameters(query: &mut Query, env: &Env, values: &[Datum]) {
     });
 }
 
-/// Folds the constant tests in conditions that the analysis has left, such as `'a' IN ('b', 'c')`.
+/// Folds the constants in conditions that the analysis has left: tests such as `'a' IN ('b', 'c')`,
+/// and literals of `timestamptz`, which can then imply the predicate of a partial index.
 pub(crate) fn fold_tests(query: &mut Query, env: &Env) {
     let (interrupt, mut bytes) = (query.interrupt.clone(), 0);
     let is_left_over = |e: &Expr| {
@@ -53,11 +54,19 @@ pub(crate) fn fold_tests(query: &mut Query, env: &Env) {
     query.rewrite_up(&mut |node| {
         for condition in conditions_of(node).into_iter().flatten() {
             condition.replace(&mut |part| {
-                (is_left_over(part) && part.is_constant() && !interrupt.is_raised())
+                let is_constant = is_left_over(part) && part.is_constant() || is_fixed_time(part);
+                (is_constant && !interrupt.is_raised())
                     .then(|| folded(part, env, &mut bytes).map(Expr::Const))?
             });
         }
     });
+}
+
+/// Whether `e` is a literal of `timestamptz` that depends only on the settings, as the plan does.
+fn is_fixed_time(e: &Expr) -> bool {
+    matches!(e, Expr::Cast { expr, from: SqlType::Unknown, to, .. }
+        if to.ty == SqlType::TimestampTz
+            && matches!(&**expr, Expr::Const(Datum::Text(text)) if !is_relative_time(text)))
 }
 
 fn conditions_of(node: &mut Node) -> Option<&mut Vec<Expr>> {
