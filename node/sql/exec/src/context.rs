@@ -246,11 +246,10 @@ impl<'a> ExecCtx<'a> {
         self.memory = self.memory.saturating_sub(bytes);
     }
 
-    /// Whether a subquery's error may wait until its value is needed: it is caused by the data
-    /// (SQLSTATE classes 21 and 22), and no nested write has failed.
+    /// Whether a subquery's error may wait until its value is needed: it is caused by the data,
+    /// and no nested write has failed.
     pub(super) fn may_defer(&self, error: &SqlError) -> bool {
-        matches!(error.code.as_str().get(..2), Some("21" | "22"))
-            && !self.nesting.as_ref().is_some_and(|it| it.has_failed)
+        error.is_caused_by_data() && !self.nesting.as_ref().is_some_and(|it| it.has_failed)
     }
 
     /// Fails if the running plan has spent its budget. The operator that set it handles the error.

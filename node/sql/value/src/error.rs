@@ -234,6 +234,12 @@ impl SqlError {
         Self::new(SqlState::FEATURE_NOT_SUPPORTED, format!("unimplemented: {feature}"))
     }
 
+    /// Whether the error is caused by the data: its SQLSTATE is of class 21 or 22.
+    #[must_use]
+    pub fn is_caused_by_data(&self) -> bool {
+        matches!(self.code.as_str().get(..2), Some("21" | "22"))
+    }
+
     /// Creates a syntax error (42601).
     pub fn syntax(message: impl Into<String>) -> Self {
         Self::new(SqlState::SYNTAX_ERROR, message)

@@ -7,9 +7,9 @@ use crdb_sql_expr::{CmpOp, Expr, SortKey};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::cost::{
-    BUFFER, Cost, KEYS_PER_ROUND_TRIP, LOCAL_ROUND_TRIP, LOCK, LOOKUP_SHARE, REMOTE_ROUND_TRIP,
-    SEEK, float,
+    Cost, KEYS_PER_ROUND_TRIP, LOCAL_ROUND_TRIP, LOCK, LOOKUP_SHARE, REMOTE_ROUND_TRIP, SEEK, float,
 };
+use super::disjunctions::drop_guesses;
 use super::operators::without_rows;
 use super::optimizer::Optimizer;
 use super::order::{OrderKey, RowOrder};
@@ -19,14 +19,10 @@ use crate::logical::TableScan;
 use crate::logical::scalar::{columns_of, rename};
 use crate::physical::{
     Access, ConditionUse, Constraint, IndexHint, IndexPlan, KeyLookup, KeySpace, Plan, Scan,
-    ScanChoice, ScanOrder, UNION_BRANCHES, implies,
+    ScanChoice, ScanOrder, implies,
 };
 use crate::rewrite::{is_contradiction, is_test};
 
-/// The maximum number of ORs of a scan for which a union is tried. Each try copies all conditions.
-const UNIONS_TRIED: usize = 16;
-/// The maximum nesting depth of unions.
-const UNION_DEPTH: usize = 3;
 /// The rows that a smaller table is costed with. It may have grown many times since its ANALYZE.
 const SMALL_TABLE_ROWS: f64 = 100.0;
 /// The factor on the rows that an index reads of such a table, by its constraint or its order. The
@@ -43,25 +39,19 @@ const CORRELATED_SHARE: f64 = 0.25;
 const LONG_SPAN_ROWS: f64 = 16.0;
 
 /// One way to read a table. Its expressions have positions.
-struct Candidate {
-    scan: Scan,
-    order: RowOrder,
-    spans: f64,
+pub(super) struct Candidate {
+    pub(super) scan: Scan,
+    pub(super) order: RowOrder,
+    pub(super) spans: f64,
     /// The number of keys in the spans.
-    entries: f64,
+    pub(super) entries: f64,
     /// The cost of finding the keys, for an index union.
-    search: f64,
+    pub(super) search: f64,
 }
 
 impl Candidate {
-    /// Whether it is an index union whose branches each read one unique key.
-    fn is_union_of_points(&self) -> bool {
-        matches!(&self.scan.access, Access::Union(scans)
-            if scans.iter().all(|it| it.constraint.is_single_key(it.key_space())))
-    }
-
     /// Returns the work and the round trips for reading a share of the rows.
-    fn work(&self, fraction: f64) -> (f64, f64) {
+    pub(super) fn work(&self, fraction: f64) -> (f64, f64) {
         let seeks =
             if self.scan.order.is_merged { self.spans } else { (self.spans * fraction).max(1.0) };
         let is_point = self.scan.constraint.is_point_lookup(self.scan.key_space());
@@ -175,15 +165,15 @@ fn scan_order(scan: &Scan, conditions: &[Expr]) -> RowOrder {
 }
 
 /// The inputs of index selection for one table.
-struct Selection<'a> {
-    optimizer: &'a Optimizer<'a>,
+pub(super) struct Selection<'a> {
+    pub(super) optimizer: &'a Optimizer<'a>,
     /// The scan with its needed columns, and without conditions.
-    base: &'a Scan,
-    conditions: &'a [Expr],
+    pub(super) base: &'a Scan,
+    pub(super) conditions: &'a [Expr],
     /// The wanted order, in terms of positions.
-    order: &'a [SortKey],
+    pub(super) order: &'a [SortKey],
     /// The number of unions in whose branches it is.
-    unions: usize,
+    pub(super) union_depth: usize,
 }
 
 impl Selection<'_> {
@@ -192,11 +182,13 @@ impl Selection<'_> {
         self.optimizer.estimator.shares(conditions, &columns)
     }
 
-    /// Returns the candidate for reading an index under a constraint.
-    fn read(
+    /// Returns the candidate for reading an index under a constraint. If that has the branches of
+    /// an OR, `or` is its position and the part of it that they use.
+    pub(super) fn read(
         &self,
         index: Option<&Arc<IndexPlan>>,
         (constraint, uses): (Constraint, Vec<ConditionUse>),
+        or: Option<(usize, &Expr)>,
     ) -> Candidate {
         let estimator = &self.optimizer.estimator;
         let mut scan = Scan {
@@ -222,13 +214,11 @@ impl Selection<'_> {
             let (rows, _) = primary_constraint(&scan, self.conditions);
             scan.partition_constraint = Some(rows).filter(|it| !it.is_full() && !it.fans_out());
         }
-        let (space, (combinations, is_final)) = (scan.key_space(), scan.constraint.combinations());
+        let (space, (combinations, is_final)) = (scan.key_space(), scan.constraint.span_count());
         let more = scan.constraint.slot().map_or(LIST_VALUES, |slot| estimator.rows_of_slot(slot));
         let keys = float(combinations) * if is_final { 1.0 } else { more };
-        // An index may have only some of the columns of an OR's branches.
-        let branches = scan.constraint.branch_condition(space);
-        let narrowing = used().enumerate().map(|(nth, (it, used))| match &branches {
-            Some((position, part)) if *position == nth => (part, used),
+        let narrowing = used().enumerate().map(|(nth, (it, used))| match or {
+            Some((position, part)) if position == nth => (part, used),
             _ => (it, used),
         });
         let narrowing =
@@ -280,16 +270,19 @@ impl Selection<'_> {
     }
 
     /// Chooses the direction of a candidate, the place of its NULLs, and whether it merges spans.
-    fn arrange(&self, candidate: &mut Candidate) {
+    pub(super) fn arrange(&self, candidate: &mut Candidate) {
         let scan = &mut candidate.scan;
         let (combinations, is_final) = scan.constraint.combinations();
         let lanes = combinations.saturating_mul(scan.key_space().prefix_count());
+        let (spans, has_known_spans) = scan.constraint.span_count();
+        let spans = spans.saturating_mul(scan.key_space().prefix_count());
         let has_ranges = !scan.constraint.is_point_lookup(scan.key_space())
             && !matches!(scan.access, Access::Union(_));
         let may_merge = has_ranges
-            && is_final
+            && has_known_spans
             && scan.wait_policy().is_none()
-            && (2..=self.optimizer.settings.limits.merged_spans).contains(&lanes);
+            && lanes > 1
+            && spans <= self.optimizer.settings.limits.merged_spans;
         let mut best = (scan.order, scan_order(scan, self.conditions));
         let mut sorted = best.1.sorted_prefix(self.order);
         for flags in 1..8 {
@@ -314,7 +307,7 @@ impl Selection<'_> {
         (scan.order, candidate.order) = best;
     }
 
-    fn candidates(&self) -> Vec<Candidate> {
+    pub(super) fn candidates(&self) -> Vec<Candidate> {
         let (table, points) = (&self.base.table, self.base.points);
         let mut candidates = Vec::new();
         for index in usable_indexes(self.base, self.conditions) {
@@ -342,68 +335,20 @@ impl Selection<'_> {
             for (constraint, is_useful) in
                 ways.filter(|(_, is_useful)| *is_useful || !self.order.is_empty())
             {
-                let mut candidate = self.read(index.as_ref(), constraint);
+                let mut candidate = self.read(index.as_ref(), constraint, None);
                 self.arrange(&mut candidate);
                 if is_useful || candidate.order.sorted_prefix(self.order) > 0 {
                     candidates.push(candidate);
                 }
             }
-        }
-        if self.base.hint.is_none() && self.unions < UNION_DEPTH {
-            let ors = self.conditions.iter().filter(|it| matches!(it, Expr::Or(..)));
-            candidates.extend(ors.take(UNIONS_TRIED).filter_map(|it| self.union(it)));
-        }
-        // The size of a partial index is a guess, while a few unique keys are sure to be cheap.
-        if candidates.iter().any(Candidate::is_union_of_points) {
-            candidates.retain(|it| !it.scan.is_full() || it.scan.index().is_none());
-        }
-        candidates
-    }
-
-    /// Returns the union over the branches of an OR, if an index limits each of them.
-    fn union(&self, condition: &Expr) -> Option<Candidate> {
-        let branches = condition.or_operands();
-        if branches.len() > UNION_BRANCHES || condition.is_volatile() {
-            return None;
-        }
-        let mut base = Scan {
-            indexes: self.base.indexes.clone(),
-            ..Scan::new(&self.base.table, self.base.points)
-        };
-        base.needed = (0..base.needed.len()).map(|at| base.table.is_key_column(at)).collect();
-        // The other conditions may fix the leading columns of the branches' indexes, or imply their
-        // predicates.
-        let predicates = || self.base.indexes.iter().flat_map(|it| &it.conditions);
-        let shared = Vec::from_iter(self.conditions.iter().filter(|it| match it {
-            Expr::Compare(CmpOp::Eq, ..) => true,
-            Expr::Or(..) => false,
-            _ => predicates().any(|predicate| implies(std::slice::from_ref(it), predicate)),
-        }));
-        let (mut scans, mut entries, mut search) = (Vec::new(), 0.0, 0.0);
-        for branch in branches {
-            self.optimizer.settings.interrupt.check().ok()?;
-            let unions = self.unions + 1;
-            let conditions: Vec<Expr> =
-                branch.and_operands().into_iter().chain(shared.iter().copied()).cloned().collect();
-            let mut candidates =
-                Selection { base: &base, conditions: &conditions, order: &[], unions, ..*self }
-                    .candidates();
-            // The union checks the whole condition on each row.
-            for it in &mut candidates {
-                (it.scan.filter, it.scan.needed) = (None, base.needed.clone());
+            candidates.extend(self.branched(index.as_ref(), false));
+            if index.is_none() && table.has_listed_prefixes() {
+                candidates.extend(self.branched(None, true));
             }
-            let limited = candidates.into_iter().filter(|it| !it.scan.is_full());
-            let best = limited.min_by(|a, b| a.work(1.0).0.total_cmp(&b.work(1.0).0))?;
-            (entries, search) =
-                (entries + best.entries, search + best.work(1.0).0 + best.entries * BUFFER);
-            scans.push(best.scan);
         }
-        let mut scan = Scan { access: Access::Union(scans), ..self.base.clone() };
-        scan.set_filter(self.conditions.to_vec());
-        let mut candidate =
-            Candidate { scan, order: RowOrder::default(), spans: entries, entries, search };
-        self.arrange(&mut candidate);
-        Some(candidate)
+        candidates.extend(self.unions());
+        drop_guesses(&mut candidates);
+        candidates
     }
 }
 
@@ -428,7 +373,7 @@ impl Optimizer<'_> {
             base: &base,
             conditions: &conditions,
             order: &order,
-            unions: 0,
+            union_depth: 0,
         }
         .candidates();
         // A subquery may return no key, whatever its estimate. Looking up even all rows reads only

@@ -19,6 +19,7 @@ mod access;
 mod aggregate;
 mod cardinality;
 mod cost;
+mod disjunctions;
 mod graph;
 mod join;
 mod limit_fallback;

@@ -3,16 +3,18 @@
 //! In an implicitly partitioned table, a condition on the declared key alone *fans out*: it yields
 //! its spans once under each listed value of the implicit columns.
 
+use std::sync::Arc;
+
 use crdb_keys::{Key, Span, encoding as prim, layout};
 use crdb_sql_catalog::encoding::encode_key_datum;
 use crdb_sql_catalog::{KeyColumn, TableDesc};
 use crdb_sql_expr::{CmpOp, EvalCtx, Expr};
-use crdb_value::{Datum, Result, Row, RowSet, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::bounds::{Bound, KeyExpr, comparison, time_keys};
-use super::branch_values::BranchValues;
+use super::branches::Branches;
 use super::key_space::KeySpace;
-use super::padding::Padding;
+use super::padding::{Padding, is_stripped};
 
 /// The values allowed for one key column.
 #[derive(Clone, Debug)]
@@ -26,8 +28,6 @@ enum Values {
         slot: usize,
         column: usize,
     },
-    /// All such parts of a constraint come from the same branch of the same OR.
-    OfBranches(BranchValues),
 }
 
 #[derive(Clone, Debug)]
@@ -51,6 +51,8 @@ pub struct Constraint {
     excludes_null: bool,
     /// Whether that column may be NULL despite the bounds, as in `a > 1 OR a IS NULL`.
     includes_null: bool,
+    /// The branches of an OR, which narrow the spans further.
+    branches: Option<Arc<Branches>>,
 }
 
 /// The part that a condition has in a constraint.
@@ -107,6 +109,12 @@ impl Lane {
     }
 }
 
+/// Returns the error for a condition that lists more keys, or bytes of keys, than `limit`.
+pub(super) fn key_limit_error(limit: usize, unit: &str) -> SqlError {
+    SqlError::new(SqlState::PROGRAM_LIMIT, format!("a condition lists more than {limit} {unit}"))
+        .with_hint("Split the list over several statements.")
+}
+
 /// Returns the values that a condition allows for a key column.
 fn listed_values(condition: &Expr, is_column: &dyn Fn(&Expr) -> bool) -> Option<Values> {
     let equals = |value| Values::Equal(Expr::Const(Datum::Bool(value)));
@@ -154,24 +162,13 @@ impl Constraint {
             let found = conditions.iter().zip(&mut uses).filter_map(|(condition, used)| {
                 Some((constraint.part_for(condition, column, space.padding(column))?, used))
             });
-            // Beside the branches of an OR, another list would multiply the keys.
-            let has_branches = constraint.branches().next().is_some();
-            let found = found.filter(|(part, _)| !has_branches || part.values.is_single());
             let rank = |part: &KeyPart| match part.values {
                 Values::Equal(_) | Values::Null => 0,
                 // The keys of a lookup join, which have the last slots, are the fewest.
                 Values::Slot { slot, .. } => usize::MAX - 1 - slot,
-                Values::In(_) | Values::AnyOf(_) | Values::OfBranches(_) => usize::MAX,
+                Values::In(_) | Values::AnyOf(_) => usize::MAX,
             };
-            let Some((part, used)) = found.min_by_key(|(part, _)| rank(part)) else {
-                let Some(it) = constraint.branch_values(space, max, conditions, column) else {
-                    break;
-                };
-                uses.get_mut(it.condition).into_iter().for_each(|it| *it = ConditionUse::Narrows);
-                let values = Values::OfBranches(it);
-                constraint.parts.push(KeyPart { values, padding: Padding::Exact, is_exact: false });
-                continue;
-            };
+            let Some((part, used)) = found.min_by_key(|(part, _)| rank(part)) else { break };
             if let Values::In(list) = &part.values {
                 points = points.saturating_mul(list.len());
                 if points > max {
@@ -193,54 +190,32 @@ impl Constraint {
         column: &Expr,
         padding: Option<Padding>,
     ) -> Option<KeyPart> {
-        let is_stripped = |e: &Expr| {
-            matches!(e, Expr::Cast { expr, from: SqlType::Bpchar, to, .. }
-                if **expr == *column && to.ty == SqlType::Text && to.typmod < 0)
-        };
         let part = if let Some(values) = listed_values(condition, &|e| e == column) {
             KeyPart { values, padding: Padding::Exact, is_exact: true }
         } else if let Some(keys) = time_keys(condition, column) {
             KeyPart { values: Values::AnyOf(keys), padding: Padding::Exact, is_exact: false }
         } else {
-            let (padding, values) = (padding?, listed_values(condition, &is_stripped)?);
+            let (padding, values) =
+                (padding?, listed_values(condition, &|e| is_stripped(e, column))?);
             KeyPart { values, padding, is_exact: padding == Padding::Exact }
         };
         let is_other_slot = matches!(part.values, Values::Slot { slot, .. } if self.slot().is_some_and(|it| it != slot));
         (!is_other_slot).then_some(part)
     }
 
-    /// Returns the values of the next column in a long OR, unless that gives more than `max` keys.
-    fn branch_values(
-        &self,
-        space: KeySpace<'_>,
-        max: usize,
-        conditions: &[Expr],
-        column: &Expr,
-    ) -> Option<BranchValues> {
-        if let Some(BranchValues { condition, .. }) = self.branches().next() {
-            return BranchValues::of((*condition, conditions.get(*condition)?), column);
-        }
-        let (keys, is_final) = self.combinations();
-        let keys = keys.saturating_mul(space.prefix_count());
-        let mut found = conditions.iter().enumerate().filter_map(|it| BranchValues::of(it, column));
-        found.find(|it| is_final && keys.saturating_mul(it.values.len()) <= max)
+    /// Whether the branches of an OR may narrow the spans: they are known, and not single keys.
+    pub(crate) fn accepts_branches(&self, space: KeySpace<'_>) -> bool {
+        self.combinations().1 && !self.lists_whole_keys(space)
     }
 
-    fn branches(&self) -> impl Iterator<Item = &BranchValues> {
-        self.parts.iter().filter_map(|part| part.values.branches())
-    }
-
-    /// Returns the position of the OR whose branches give keys, and the part of it that they use.
-    pub(crate) fn branch_condition(&self, space: KeySpace<'_>) -> Option<(usize, Expr)> {
-        let position = self.branches().next()?.condition;
-        let columns = self.parts.iter().zip(space.key());
-        let columns = columns.filter_map(|(part, column)| Some((part.values.branches()?, column)));
-        Some((position, BranchValues::condition_on(&Vec::from_iter(columns))?))
+    /// Returns the constraint narrowed to the branches of an OR, and the part of the OR in it.
+    pub(crate) fn with_branches(&self, branches: Branches) -> (Self, ConditionUse) {
+        let used = self.condition_use(branches.is_exact);
+        (Self { branches: Some(Arc::new(branches)), ..self.clone() }, used)
     }
 
     fn condition_use(&self, is_exact: bool) -> ConditionUse {
-        let is_complete = self.slot().is_none() && self.branches().next().is_none();
-        if is_exact && is_complete { ConditionUse::Covers } else { ConditionUse::Narrows }
+        if is_exact && self.slot().is_none() { ConditionUse::Covers } else { ConditionUse::Narrows }
     }
 
     /// Returns the bounds from a row comparison that begins with fixed columns at their values, as
@@ -315,7 +290,11 @@ impl Constraint {
 
     /// Whether the whole index is scanned.
     pub fn is_full(&self) -> bool {
-        self.parts.is_empty() && !self.has_bounds()
+        self.parts.is_empty() && !self.has_bounds() && self.branches.is_none()
+    }
+
+    pub(crate) fn has_branches(&self) -> bool {
+        self.branches.is_some()
     }
 
     fn has_bounds(&self) -> bool {
@@ -324,14 +303,19 @@ impl Constraint {
 
     /// Whether every key column is constrained to a list of values. NULL does not count, because it
     /// is not unique.
-    pub(crate) fn is_point_lookup(&self, space: KeySpace<'_>) -> bool {
+    fn lists_whole_keys(&self, space: KeySpace<'_>) -> bool {
         self.parts.len() == space.columns().len()
             && !self.parts.iter().any(|it| matches!(it.values, Values::Null))
     }
 
+    /// Whether each span is one whole key, from the lists or from the branches of an OR.
+    pub(crate) fn is_point_lookup(&self, space: KeySpace<'_>) -> bool {
+        self.lists_whole_keys(space) || self.branches.as_ref().is_some_and(|it| it.has_only_points)
+    }
+
     /// Whether every key column has a single value, so that at most one row matches.
     pub(crate) fn is_single_key(&self, space: KeySpace<'_>) -> bool {
-        self.is_point_lookup(space)
+        self.lists_whole_keys(space)
             && self.parts.iter().all(|it| matches!(it.values, Values::Equal(_)))
     }
 
@@ -343,15 +327,22 @@ impl Constraint {
     /// Returns the number of combinations of the values that the statement itself lists, and
     /// whether it is final, because no array or slot adds any.
     pub(crate) fn combinations(&self) -> (usize, bool) {
-        let branches = self.branches().next().map_or(1, |it| it.values.len());
-        self.parts.iter().fold((branches, true), |(count, is_final), part| match &part.values {
-            Values::Equal(_) | Values::Null | Values::OfBranches(_) => (count, is_final),
+        self.parts.iter().fold((1, true), |(count, is_final), part| match &part.values {
+            Values::Equal(_) | Values::Null => (count, is_final),
             Values::In(list) => (count.saturating_mul(list.len()), is_final),
             Values::AnyOf(Expr::Const(Datum::Array(it))) => {
                 (count.saturating_mul(it.items.len()), is_final)
             }
             Values::AnyOf(_) | Values::Slot { .. } => (count, false),
         })
+    }
+
+    /// Like [`Self::combinations`], but also counts the spans of each branch of an OR.
+    pub(crate) fn span_count(&self) -> (usize, bool) {
+        let (listed, is_final) = self.combinations();
+        self.branches
+            .as_ref()
+            .map_or((listed, is_final), |it| (listed.max(it.keys), is_final && it.is_final))
     }
 
     /// Whether the scan reads under each listed value of the implicit columns.
@@ -374,13 +365,18 @@ impl Constraint {
         if self.is_point_lookup(space) {
             return format!("point lookup on the {key}");
         }
-        let bounded = self
-            .bounds
-            .iter()
-            .map(|it| it.values.len())
-            .max()
-            .unwrap_or(usize::from(self.excludes_null));
-        format!("prefix of {} {key} column(s)", self.parts.len() + bounded)
+        match &self.branches {
+            Some(it) => {
+                format!("prefix of {} {key} column(s), for an OR", it.constrained_columns())
+            }
+            None => format!("prefix of {} {key} column(s)", self.constrained_columns()),
+        }
+    }
+
+    /// Returns the number of key columns that have listed values or bounds.
+    pub(super) fn constrained_columns(&self) -> usize {
+        let bounded = self.bounds.iter().map(|it| it.values.len()).max();
+        self.parts.len() + bounded.unwrap_or(usize::from(self.excludes_null))
     }
 
     /// Returns the key if every key column has a single value, and `None` otherwise.
@@ -411,6 +407,15 @@ impl Constraint {
         space: KeySpace<'_>,
         ctx: &EvalCtx<'_>,
     ) -> Result<(Vec<Lane>, bool)> {
+        let (lanes, is_exact) = self.prefix_lanes(space, ctx)?;
+        match &self.branches {
+            Some(branches) => Ok((branches.restrict(lanes, space, ctx)?, is_exact)),
+            None => Ok((lanes, is_exact)),
+        }
+    }
+
+    /// Like [`Self::lanes`], without the branches of an OR.
+    fn prefix_lanes(&self, space: KeySpace<'_>, ctx: &EvalCtx<'_>) -> Result<(Vec<Lane>, bool)> {
         let (prefixes, is_exact) = self.prefixes(space, ctx)?;
         let rest =
             space.columns().get(self.parts.len()..).filter(|_| is_exact && self.has_bounds());
@@ -429,7 +434,7 @@ impl Constraint {
             },
             None => None,
         };
-        let is_point = is_exact && self.is_point_lookup(space);
+        let is_point = is_exact && self.lists_whole_keys(space);
         let lane = |mut prefix: Vec<u8>| {
             let prefix_bytes = prefix.len();
             let span = match &limits {
@@ -451,25 +456,15 @@ impl Constraint {
     /// Returns a key prefix for each combination of the listed values, and whether all are used.
     fn prefixes(&self, space: KeySpace<'_>, ctx: &EvalCtx<'_>) -> Result<(Vec<Vec<u8>>, bool)> {
         let max = ctx.env.node.limits.points;
-        let copies = space.prefix_count();
-        let (branches, mut branch_columns) = (self.branch_rows(ctx, copies)?, 0..);
-        // Each prefix comes with the row of the slot, or the branch, that it has values from.
+        // Each prefix comes with the row of the slot that it has values from.
         let mut prefixes: Vec<(Vec<u8>, Option<&Row>)> =
             space.prefixes().into_iter().map(|it| (it, None)).collect();
         let keys = |all: Vec<(Vec<u8>, _)>| all.into_iter().map(|(key, _)| key).collect();
         let mut has_rows = false;
         for (part, column) in self.parts.iter().zip(space.columns()) {
-            let source = match part.values {
-                Values::Slot { slot, column } => Some((Some(slot), column)),
-                Values::OfBranches(_) => branch_columns.next().map(|at| (None, at)),
-                _ => None,
-            };
-            if let Some((slot, at)) = source {
+            if let Values::Slot { slot, column: at } = part.values {
                 if !std::mem::replace(&mut has_rows, true) {
-                    let rows = match slot {
-                        Some(slot) => ctx.slot_rows(slot)?.in_memory(),
-                        None => Some(&branches),
-                    };
+                    let rows = ctx.slot_rows(slot)?.in_memory();
                     let Some(rows) =
                         rows.filter(|it| prefixes.len().saturating_mul(it.len()) <= max)
                     else {
@@ -494,9 +489,7 @@ impl Constraint {
                 if has_rows {
                     return Ok((keys(prefixes), false));
                 }
-                let message = format!("a condition lists more than {max} keys");
-                return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message)
-                    .with_hint("Split the list over several statements."));
+                return Err(key_limit_error(max, "keys"));
             }
             let each =
                 prefixes.iter().flat_map(|prefix| values.iter().map(move |value| (prefix, value)));
@@ -509,17 +502,6 @@ impl Constraint {
             prefixes = each.map(extend).collect();
         }
         Ok((keys(prefixes), true))
-    }
-
-    /// Returns the values that each branch of the OR gives to the key, unless one is NULL.
-    fn branch_rows(&self, ctx: &EvalCtx<'_>, copies: usize) -> Result<RowSet> {
-        let mut rows: Vec<Row> = Vec::new();
-        for part in self.parts.iter().filter(|it| it.values.branches().is_some()) {
-            let values = part.values.evaluate(ctx, copies)?;
-            rows.resize(values.len(), Row::new());
-            rows.iter_mut().zip(values).for_each(|(row, value)| row.push(value));
-        }
-        Ok(rows.into_iter().filter(|row| !row.iter().any(Datum::is_null)).collect())
     }
 
     /// Encodes the bounds on `columns`. Returns `None` if no row can satisfy one.
@@ -590,27 +572,17 @@ impl Values {
         matches!(self, Self::Equal(_) | Self::Null)
     }
 
-    fn branches(&self) -> Option<&BranchValues> {
-        if let Self::OfBranches(it) = self { Some(it) } else { None }
-    }
-
-    /// Returns the values other than NULL, or one for each branch. Fails unless `copies` of each
-    /// fit into memory.
+    /// Returns the values other than NULL. Fails unless `copies` of each fit into memory.
     fn evaluate(&self, ctx: &EvalCtx<'_>, copies: usize) -> Result<Vec<Datum>> {
         let (limit, mut bytes) = (ctx.env.node.limits.listed_key_bytes, 0usize);
         let mut counted = |value: Datum| {
             bytes = bytes.saturating_add(value.memory().saturating_mul(copies));
-            if bytes <= limit {
-                return Ok(value);
-            }
-            let message = format!("a condition lists more than {limit} bytes of keys");
-            Err(SqlError::new(SqlState::PROGRAM_LIMIT, message)
-                .with_hint("Split the list over several statements."))
+            if bytes <= limit { Ok(value) } else { Err(key_limit_error(limit, "bytes of keys")) }
         };
         let mut values = match self {
             Self::Null => return Ok(vec![Datum::Null]),
             Self::Equal(e) => vec![counted(e.eval(ctx, &[])?)?],
-            Self::In(list) | Self::OfBranches(BranchValues { values: list, .. }) => {
+            Self::In(list) => {
                 list.iter().map(|e| counted(e.eval(ctx, &[])?)).collect::<Result<_>>()?
             }
             Self::AnyOf(e) => match e.eval(ctx, &[])? {
@@ -621,7 +593,7 @@ impl Values {
             },
             Self::Slot { .. } => Vec::new(),
         };
-        values.retain(|v| !v.is_null() || self.branches().is_some());
+        values.retain(|v| !v.is_null());
         Ok(values)
     }
 }

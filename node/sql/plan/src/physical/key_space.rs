@@ -98,3 +98,17 @@ impl<'a> KeySpace<'a> {
         layout::index_span(self.table.id, id)
     }
 }
+
+/// Sorts ranges and merges those that overlap, so that no row is read twice.
+pub(super) fn merge_ranges(spans: impl IntoIterator<Item = Span>) -> Vec<Span> {
+    let mut spans = Vec::from_iter(spans);
+    spans.sort();
+    spans.dedup_by(|next, last| {
+        let overlaps = next.start <= last.end;
+        if overlaps && next.end > last.end {
+            last.end = std::mem::take(&mut next.end);
+        }
+        overlaps
+    });
+    spans
+}

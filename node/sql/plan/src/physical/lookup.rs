@@ -5,7 +5,7 @@ use crdb_sql_catalog::encoding::encode_key_datum;
 use crdb_sql_expr::Expr;
 use crdb_value::{Datum, Row};
 
-use super::key_space::KeySpace;
+use super::key_space::{KeySpace, merge_ranges};
 use super::{Padding, Scan};
 
 /// The mapping from values to key spans of a table.
@@ -91,18 +91,6 @@ fn padded_range(prefix: &[u8], value: &Datum, descending: bool) -> Span {
         layout::prefix_span(&key)
     });
     if descending { Span::new(high.end, low.end) } else { Span::new(low.start, high.start) }
-}
-
-/// Merges the ranges that overlap, so that no row is read twice.
-fn merge_ranges(spans: impl Iterator<Item = Span>) -> Vec<Span> {
-    let mut merged: Vec<Span> = Vec::new();
-    for span in sort_and_dedup(spans, false) {
-        match merged.last_mut().filter(|last| span.start <= last.end) {
-            Some(last) => last.end = span.end.max(last.end.clone()),
-            None => merged.push(span),
-        }
-    }
-    merged
 }
 
 fn sort_and_dedup(spans: impl IntoIterator<Item = Span>, reverse: bool) -> Vec<Span> {

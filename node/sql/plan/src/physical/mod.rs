@@ -1,7 +1,7 @@
 //! Physical plans: the trees of operators that the executor runs.
 
 mod bounds;
-mod branch_values;
+mod branches;
 pub mod cache;
 mod constraint;
 mod conversion;
@@ -22,7 +22,7 @@ mod virtual_keys;
 mod window;
 mod write;
 
-pub(crate) use branch_values::UNION_BRANCHES;
+pub(crate) use branches::Branches;
 pub(crate) use constraint::{ConditionUse, Constraint};
 pub use constraint::{Lane, Point};
 pub(crate) use conversion::ConvertedColumn;

@@ -46,39 +46,54 @@ fn a_cast_sees_only_the_rows_of_its_view_or_subquery() {
 }
 
 #[test]
-fn a_branch_of_an_index_union_fails_only_for_a_row_that_reaches_it() {
+fn a_branch_of_an_or_fails_only_for_a_row_that_reaches_it() {
     let cluster = Cluster::new(1).upgraded();
     let mut session = cluster.session(0);
     block_on(rows(
         &mut session,
-        "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0), (2, 0)",
+        "CREATE TABLE t (id int PRIMARY KEY, k int UNIQUE, v int);
+         INSERT INTO t VALUES (1, 1, 0), (2, 2, 0)",
     ));
-    let condition = "id > 0 OR id = (SELECT id FROM t)";
-    let plan = block_on(rows(&mut session, &format!("EXPLAIN SELECT * FROM t WHERE {condition}")));
-    assert!(plan.concat().contains("index union"), "{plan:#?}");
-    for (statement, expected) in [
-        (format!("SELECT id FROM t WHERE {condition} ORDER BY id DESC"), ["2", "1"]),
-        (format!("UPDATE t SET v = 1 WHERE {condition} RETURNING id"), ["1", "2"]),
-    ] {
-        assert_eq!(block_on(rows(&mut session, &statement)), expected, "{statement}");
+    for (column, access) in [("k", "index union"), ("id", "for an OR")] {
+        let condition = format!("id > 0 OR {column} = (SELECT id FROM t)");
+        let explain = format!("EXPLAIN SELECT * FROM t WHERE {condition}");
+        let plan = block_on(rows(&mut session, &explain));
+        assert!(plan.concat().contains(access), "{plan:#?}");
+        for (statement, expected) in [
+            (format!("SELECT id FROM t WHERE {condition} ORDER BY id DESC"), ["2", "1"]),
+            (format!("UPDATE t SET v = 1 WHERE {condition} RETURNING id"), ["1", "2"]),
+        ] {
+            assert_eq!(block_on(rows(&mut session, &statement)), expected, "{statement}");
+        }
+        let reached = format!("SELECT id FROM t WHERE id > 1 OR {column} = (SELECT id FROM t)");
+        let error = block_on(run(&mut session, &reached)).expect_err("row 1 reaches the subquery");
+        assert_eq!(error.code, SqlState::CARDINALITY);
     }
-    let reached = "SELECT id FROM t WHERE id > 1 OR id = (SELECT id FROM t)";
-    let error = block_on(run(&mut session, reached)).expect_err("row 1 reaches the subquery");
-    assert_eq!(error.code, SqlState::CARDINALITY);
 }
 
 #[test]
-fn a_branch_of_an_index_union_obeys_the_limit_on_keys() {
+fn each_branch_of_an_or_obeys_the_limit_on_keys() {
     let limits = Limits { points: 10, ..Limits::default() };
-    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| local);
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |it| it).upgraded();
     let mut session = cluster.session(0);
-    block_on(rows(&mut session, "CREATE TABLE t (id int PRIMARY KEY)"));
-    let query = "SELECT * FROM t WHERE id = 0
-        OR id = ANY (ARRAY(SELECT generate_series(1, 11))::int[])";
-    let plan = block_on(rows(&mut session, &format!("EXPLAIN {query}")));
-    assert!(plan.concat().contains("index union"), "{plan:#?}");
-    let error = block_on(run(&mut session, query)).expect_err("the list has 11 keys");
-    assert_eq!(error.code, SqlState::PROGRAM_LIMIT);
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE t (id int PRIMARY KEY, k int UNIQUE);
+         INSERT INTO t SELECT n, n FROM generate_series(0, 20) n",
+    ));
+    for (column, access) in [("k", "index union"), ("id", "point lookup")] {
+        let query = |keys: u32| {
+            format!(
+                "SELECT * FROM t WHERE {column} = 0
+                 OR id = ANY (ARRAY(SELECT generate_series(1, {keys}))::int[])"
+            )
+        };
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN {}", query(11))));
+        assert!(plan.concat().contains(access), "{plan:#?}");
+        assert_eq!(block_on(rows(&mut session, &query(10))).len(), 11);
+        let error = block_on(run(&mut session, &query(11))).expect_err("the list has 11 keys");
+        assert_eq!(error.code, SqlState::PROGRAM_LIMIT);
+    }
 }
 
 #[test]

@@ -47,6 +47,45 @@ fn a_list_of_any_length_reads_at_most_three_rows_for_each_key() {
 }
 
 #[test]
+fn an_or_on_one_index_reads_only_its_spans_and_keeps_the_order() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    let mut run = |sql: &str| block_on(rows(&mut session, sql));
+    run("CREATE TABLE t (id int PRIMARY KEY, org int, k int, code char(8), at timestamptz,
+             INDEX (k), INDEX (org, k, code), INDEX (code), INDEX (org) WHERE at > '2020-03-23 00:00+00');
+         INSERT INTO t SELECT n, n % 4, nullif(n % 1000, 0), 'c' || n,
+             timestamptz '2020-01-01 00:00+00' + n * interval '1 hour' FROM generate_series(1, 2000) n;
+         ANALYZE");
+    let or = |branch: fn(u64) -> String| Vec::from_iter((1..=70).map(branch)).join(" OR ");
+    for (count, rest) in [
+        (140, or(|n| format!("id BETWEEN {} AND {}", n * 20, n * 20 + 1))),
+        (142, or(|n| format!("k = {n}")) + " OR k IS NULL"),
+        (70, or(|n| format!("code = 'c{n}' AND id = {n}"))),
+        (2, "org IN (1, 2) AND (k, code) IN ((1, 'c1'), (2, 'c2'))".to_owned()),
+        (3, "k < 500 OR k > 900 ORDER BY k DESC LIMIT 3".to_owned()),
+        (12, "code BETWEEN 'c50' AND 'c51'".to_owned()),
+        (20, "(code, id) >= ('c5', 0) ORDER BY code, id LIMIT 20".to_owned()),
+        (8, "org = 1 AND at > '2020-03-23 01:00+01'".to_owned()),
+    ] {
+        let query = format!("SELECT * FROM t WHERE {rest}");
+        assert_eq!(run(&query).len() as u64, count, "{query}");
+        let plan = run(&format!("EXPLAIN ANALYZE {query}"));
+        assert!(total(&plan, "rows read") <= 3 * count, "{query}: {plan:#?}");
+    }
+}
+
+#[test]
+fn the_rows_of_a_list_of_whole_keys_are_not_tested_again() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, &SCHEMA.replace("2000", "10")));
+    let keys = list(100, |org, n| format!("({org}, {n})"));
+    let query = format!("EXPLAIN SELECT * FROM doc WHERE (org, n) IN ({keys})");
+    let plan = block_on(rows(&mut session, &query)).concat();
+    assert!(plan.contains("point lookup") && !plan.contains("filter"), "{plan}");
+}
+
+#[test]
 fn a_list_over_the_limit_on_keys_becomes_a_filter() {
     let change = |_| Limits { points: 150, ..Limits::default() };
     let cluster = Cluster::with_changed_limits(1, crdb_testkit::seed(), change).upgraded();

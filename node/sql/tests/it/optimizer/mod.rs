@@ -15,4 +15,5 @@ mod missing_statistics;
 mod passes;
 mod prefixes;
 mod rows_read;
+mod spans;
 mod time_zones;
