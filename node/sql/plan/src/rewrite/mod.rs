@@ -8,6 +8,7 @@
 
 mod conditions;
 mod correlation;
+mod existence;
 mod hoist;
 mod on_subqueries;
 mod outer_joins;
@@ -40,6 +41,8 @@ pub(crate) const REWRITES: &[(&str, Rule)] = &[
     ("hoist computed columns", hoist::hoist),
     ("make outer joins inner", outer_joins::reduce),
     ("push conditions down", pushdown::push_down),
+    ("make left joins anti", existence::make_anti),
+    ("limit existence tests with fixed keys", existence::limit_fixed),
     ("limit numbered rows", row_numbers::limit),
     ("drop unused columns and joins", prune::prune),
 ];

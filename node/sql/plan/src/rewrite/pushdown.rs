@@ -1,7 +1,7 @@
 //! The pushing of conditions towards the scans, also through equal columns.
 
-use crdb_sql_expr::Expr;
 use crdb_sql_expr::func::agg::AggKind;
+use crdb_sql_expr::{CmpOp, Expr};
 use crdb_value::stack::maybe_grow;
 
 use super::conditions::implied_for;
@@ -170,6 +170,9 @@ impl Pushdown {
             return stuck;
         }
         if join.kind.keeps_right() {
+            let sides = on_merged_columns(join, &conditions);
+            self.push(&mut join.left, sides.left);
+            self.push(&mut join.right, sides.right);
             return conditions;
         }
         let is_right = |id| join.right.defines(id) || join.mark == Some(id);
@@ -220,6 +223,40 @@ impl Pushdown {
             self.push(&mut join.left, conditions);
         }
     }
+}
+
+/// Returns the conditions for both sides of a full join that follow from those on its USING
+/// columns, each of which is the COALESCE of two equal ones. A pair passes or fails as a whole.
+fn on_merged_columns(join: &Join, conditions: &[Expr]) -> Sides {
+    let merged = |e: &Expr| {
+        let Expr::Coalesce(list) = e else { return None };
+        let [a @ Expr::Column(first), b @ Expr::Column(second)] = list.as_slice() else {
+            return None;
+        };
+        let is_equality = |it: &Expr| matches!(it, Expr::Compare(CmpOp::Eq, l, r) if [[a, b], [b, a]].contains(&[l, r]));
+        let mut pairs = [[*first, *second], [*second, *first]].into_iter();
+        let pair = pairs.find(|[l, r]| join.left.defines(*l) && join.right.defines(*r));
+        pair.filter(|_| join.conditions.iter().any(is_equality))
+    };
+    let mut sides = Sides::default();
+    for condition in conditions.iter().filter(|_| join.kind == JoinKind::Full) {
+        let with = |value: fn([ColumnId; 2]) -> Expr| {
+            let mut copy = condition.clone();
+            copy.replace(&mut |part| merged(part).map(value));
+            copy
+        };
+        let rest = with(|_| Expr::Param(0));
+        let reads_others = join.left.is_read_by(&rest) || join.right.is_read_by(&rest);
+        if !reads_others
+            && rest != *condition
+            && respects_equality(condition)
+            && !may_fail(condition)
+        {
+            sides.left.push(with(|[left, _]| Expr::Column(left)));
+            sides.right.push(with(|[_, right]| Expr::Column(right)));
+        }
+    }
+    sides
 }
 
 /// Whether a condition can fail only in expressions that an index has computed for all rows.

@@ -32,11 +32,18 @@ pub(super) struct Generator {
     aliases: usize,
     /// The names of the WITH queries in scope.
     shared: Vec<String>,
+    /// A condition on the keys of the last outer join, for its WHERE clause.
+    on_join_keys: Option<String>,
 }
 
 impl Generator {
     pub(super) fn new(seed: u64) -> Self {
-        Self { rng: StdRng::seed_from_u64(seed), aliases: 0, shared: Vec::new() }
+        Self {
+            rng: StdRng::seed_from_u64(seed),
+            aliases: 0,
+            shared: Vec::new(),
+            on_join_keys: None,
+        }
     }
 
     pub(super) fn pick(&mut self, options: &[&'static str]) -> &'static str {
@@ -201,14 +208,14 @@ impl Generator {
     }
 
     fn filter(&mut self, depth: u32, own: &Scope, outer: &Scope) -> String {
-        let (all, mut conditions) = ([own.as_slice(), outer].concat(), Vec::new());
+        let all = [own.as_slice(), outer].concat();
+        let mut conditions = Vec::from_iter(self.on_join_keys.take());
         if !outer.is_empty() && !self.one_in(4) {
-            conditions.push(format!(
-                "{} {} {}",
-                self.column(own),
-                self.pick(&["=", "=", "=", ">"]),
-                self.column(outer)
-            ));
+            let (column, op) = (self.column(own), self.pick(&["=", "=", "=", ">"]));
+            conditions.push(format!("{column} {op} {}", self.column(outer)));
+            if self.one_in(8) {
+                conditions.push(format!("{column} = {}", self.value()));
+            }
         }
         (0..self.rng.random_range(0..3)).for_each(|_| conditions.push(self.condition(depth, &all)));
         if conditions.is_empty() {
@@ -219,7 +226,7 @@ impl Generator {
     }
 
     fn from(&mut self, depth: u32, outer: &Scope) -> (String, Scope) {
-        let (mut from, mut own) = self.source(depth, outer);
+        let ((mut from, mut own), mut on_join_keys) = (self.source(depth, outer), None);
         for _ in 0..self.rng.random_range(0..=depth + u32::from(outer.is_empty())) {
             let kind = self.pick(&[
                 "JOIN",
@@ -244,7 +251,11 @@ impl Generator {
                 }
                 false => self.source(depth, outer),
             };
-            let mut on = format!("{} = {}", self.column(&own), self.column(&aliases));
+            let keys = [self.column(&own), self.column(&aliases)];
+            let mut on = keys.join(" = ");
+            if kind != "JOIN" && self.one_in(5) {
+                on_join_keys = Some(self.outer_join_condition(&keys, &aliases));
+            }
             own.extend(aliases);
             match self.rng.random_range(0..8) {
                 // PostgreSQL needs an equality for a full join.
@@ -255,7 +266,19 @@ impl Generator {
             }
             from = format!("{from} {kind} {right} ON {on}");
         }
+        self.on_join_keys = on_join_keys;
         (from, own)
+    }
+
+    /// Draws a test for unmatched rows, or for the column that USING would make of the keys.
+    fn outer_join_condition(&mut self, [left, right]: &[String; 2], aliases: &Scope) -> String {
+        match self.rng.random_range(0..5) {
+            0 => format!("{left} IS NULL"),
+            1 => format!("{right} IS NULL"),
+            2 => format!("{} IS NULL", self.column(aliases)),
+            3 => format!("coalesce({left}, {right}) IS NULL"),
+            _ => format!("coalesce({left}, {right}) {} {}", self.pick(COMPARISONS), self.value()),
+        }
     }
 
     fn nested_join(&mut self, item: (String, Scope), outer: &Scope) -> (String, Scope) {
@@ -361,6 +384,16 @@ impl Generator {
                 }
             }
             14 => format!("{not} {column} = ANY (ARRAY[{}, {}])", self.column(scope), self.value()),
+            15 => {
+                let branch = |this: &mut Self| {
+                    let test = format!("{column} {} {}", this.pick(COMPARISONS), this.value());
+                    match this.one_in(3) {
+                        true => format!("{test} AND {} = {}", this.column(scope), this.value()),
+                        false => test,
+                    }
+                };
+                format!("({} OR {})", self.list(2, " OR ", branch), self.list(2, " OR ", branch))
+            }
             6 | 7 => format!("{column} {op} {}", self.scalar(depth, scope)),
             8 | 9 if depth > 0 => {
                 format!("{not} EXISTS (SELECT 1 {})", self.subquery(depth, scope).0)

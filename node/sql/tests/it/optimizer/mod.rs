@@ -2,6 +2,7 @@
 
 mod early_end;
 mod equivalence;
+mod existence;
 mod explain;
 mod generator;
 mod guards;
