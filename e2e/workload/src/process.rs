@@ -20,6 +20,9 @@ use tonic::transport::Channel;
 use crate::ports::reserve_port;
 use crate::security::{Credentials, TestCa};
 
+/// The flag that keeps a test node's memory small.
+const SMALL_CACHE: &str = "--cache=32MiB";
+
 /// Returns the binary under test: `CRDB_BIN`, or the `crdb` in the target directory.
 pub fn binary() -> Result<PathBuf> {
     std::env::var_os("CRDB_BIN").map_or_else(|| built_binary("crdb"), |path| Ok(path.into()))
@@ -72,7 +75,7 @@ impl Node {
             format!("--store={}", store.display()),
             format!("--listen-addr=127.0.0.1:{port}"),
             format!("--http-addr=127.0.0.1:{http_port}"),
-            "--cache=32MiB".to_owned(),
+            SMALL_CACHE.to_owned(),
         ];
         all.extend(args.iter().map(ToString::to_string));
         let (log, program) = (dir.join(format!("{name}.out")), binary()?);
@@ -104,6 +107,11 @@ impl Node {
     /// Removes an argument for the next start.
     pub fn remove_arg(&mut self, arg: &str) {
         self.args.retain(|known| known != arg);
+    }
+
+    /// Gives the node the product's default storage cache from its next start.
+    pub fn use_default_cache(&mut self) {
+        self.remove_arg(SMALL_CACHE);
     }
 
     /// Makes the node secure from its next start, with the certificates in `dir`. The clients of

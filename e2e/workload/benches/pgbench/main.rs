@@ -18,6 +18,7 @@ mod tpch;
 
 use anyhow::{Context as _, Result};
 use clap::Parser;
+use crdb_workload::process::Node;
 
 use crate::load::{Measurement, Mode, Script};
 use crate::server::{Gateways, Servers};
@@ -77,12 +78,13 @@ async fn main() -> Result<()> {
     if args.instructions {
         return instructions::report(!args.no_postgres).await;
     }
+    if let Some(scale) = args.tpch {
+        let ours = Servers::crdb_with(Node::use_default_cache).await?;
+        return tpch::all(&ours, &Servers::postgres(&[]).await?, scale).await;
+    }
     let ours = Servers::crdb(&[]).await?;
     if args.scans {
         return scans::all(&ours, &Servers::postgres(&[]).await?, args.scale * 100_000).await;
-    }
-    if let Some(scale) = args.tpch {
-        return tpch::all(&ours, &Servers::postgres(&[]).await?, scale).await;
     }
     println!("crdb: fill tables of scale {} ...", args.scale);
     ours.fill(args.scale).await.context("fill the tables of crdb")?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_workload::postgres::{self, Postgres};
-use crdb_workload::process::TestCluster;
+use crdb_workload::process::{Node, TestCluster};
 use crdb_workload::session::Isolation;
 use tokio::task::JoinSet;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
@@ -30,12 +30,20 @@ pub(crate) enum Servers {
 impl Servers {
     /// Starts three nodes, each under the command `launcher` unless that is empty.
     pub(crate) async fn crdb(launcher: &[String]) -> Result<Servers> {
-        let cluster = TestCluster::start_configured(3, |node| {
+        Self::crdb_with(|node| {
             if !launcher.is_empty() {
                 node.set_launcher(launcher.to_vec());
                 // The first sweep of a filled table costs more than thousands of transactions.
                 node.push_env("CRDB_LIMITS", "server.gc_pause_min=3600000".to_owned());
             }
+        })
+        .await
+    }
+
+    /// Starts three nodes, and calls `configure` on each before that.
+    pub(crate) async fn crdb_with(configure: impl Fn(&mut Node)) -> Result<Servers> {
+        let cluster = TestCluster::start_configured(3, |node| {
+            configure(node);
             Ok(())
         })
         .await?;

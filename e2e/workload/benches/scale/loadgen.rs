@@ -64,7 +64,7 @@ impl Loadgen {
     /// Starts `size` nodes, each in a locality of its own that a lease preference can name.
     pub(crate) async fn start_cluster(&self, size: usize) -> Result<TestCluster> {
         let cluster = TestCluster::start_configured(size, |node| {
-            node.remove_arg("--cache=32MiB");
+            node.use_default_cache();
             node.push_arg(format!("--cache={}MiB", self.cache_mib));
             node.push_arg(format!("--locality={}", locality(node)));
             Ok(())
