@@ -119,8 +119,8 @@ scripts! {
     advisory_locks bulk_changes casts catalog catalog_elements checks clients cluster_settings
     conflicts correlation ddl dialect errors evaluation foreign_keys functions grouping
     index_placement index_plans indexes joined_changes joins jsonb lateral multi_region numerics
-    operators ordering partition_keys partition_zones partitions patterns primary_key privileges psql
-    records recursion reflection rewrites roles row_changes row_sources sequences sets
+    operators ordering padding partition_keys partition_zones partitions patterns primary_key
+    privileges psql records recursion reflection rewrites roles row_changes row_sources sequences sets
     settings
     comments dump extensions
     schemas table_sources temporary_tables

@@ -84,6 +84,7 @@ pub fn resolve(name: &str, args: &[S]) -> Option<(AggKind, Vec<S>, S)> {
         },
         AggKind::Min | AggKind::Max => match known {
             S::Bool | S::Jsonb | S::Void => return None,
+            S::Varchar => (S::Text, S::Text),
             t => (t, t),
         },
         AggKind::BoolAnd | AggKind::BoolOr => match arg {

@@ -215,9 +215,14 @@ impl Analyzer<'_> {
             return Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, "nullif takes two arguments"));
         };
         let mut shared = SharedOperands::default();
-        let (ty, l) = (l.ty(), shared.add(l));
+        // As in PostgreSQL, a `varchar` that is compared as text returns text.
+        let ty = match (l.ty(), r.ty()) {
+            (SqlType::Varchar, SqlType::Bpchar) => SqlType::Varchar,
+            (SqlType::Varchar | SqlType::Unknown, _) => SqlType::Text,
+            (ty, _) => ty,
+        };
+        let l = shared.add(l);
         let (left, right) = self.coerce_for_comparison(l.clone(), r, "=", ast::Pos::UNKNOWN)?;
-        let ty = if ty == SqlType::Unknown { SqlType::Text } else { ty };
         let value = self.coerce_implicit(l, ty)?;
         let equal = Raw::Compare(crdb_sql_expr::CmpOp::Eq, Box::new(left), Box::new(right));
         let branches = vec![(equal, Raw::Const(Datum::Null))];

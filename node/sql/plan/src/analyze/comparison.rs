@@ -198,6 +198,7 @@ impl Analyzer<'_> {
         }
         let value = self.expr(scope, e, clause)?;
         let items = self.exprs(scope, list, clause)?;
+        let items = self.with_padding_of(value.ty(), items)?;
         let is_char = |item: &Typed| item.ty() == SqlType::Bpchar;
         let is_mixed = items.iter().any(is_char) && !items.iter().all(is_char);
         if value.ty() != SqlType::Varchar || !is_mixed || self.keeps_padding {
@@ -209,6 +210,24 @@ impl Analyzer<'_> {
         let first = self.typed_in_list(value.clone(), chars, false, pos)?;
         let any = Raw::Or(Box::new(first), Box::new(self.typed_in_list(value, rest, false, pos)?));
         Ok(boolean(shared.around(if negated { Raw::Not(Box::new(any)) } else { any })))
+    }
+
+    /// Converts the strings of an IN list that read no column to the type of its left side, if they
+    /// are at least two. As in PostgreSQL, that side alone then decides whether padding counts.
+    fn with_padding_of(&mut self, left: SqlType, items: Vec<Typed>) -> Result<Vec<Typed>> {
+        use SqlType::{Bpchar, Text, Varchar};
+        let (from, to) = match left {
+            Varchar if !self.keeps_padding => (Bpchar, Text),
+            Bpchar if !self.keeps_padding => (Text, Bpchar),
+            _ => return Ok(items),
+        };
+        let is_listed = |it: &Typed| !it.expr.any(&mut |e| matches!(e, Raw::Column(_)));
+        let is_list = items.iter().filter(|it| is_listed(it)).nth(1).is_some();
+        let converted = |it: Typed| match is_list && it.ty() == from && is_listed(&it) {
+            true => Ok(Typed::new(self.coerce_implicit(it, to)?, to)),
+            false => Ok(it),
+        };
+        items.into_iter().map(converted).collect()
     }
 
     fn typed_in_list(
