@@ -3,6 +3,9 @@
 use crdb_sql_expr::{CmpOp, Expr};
 use crdb_value::Datum;
 
+/// The maximum number of values in a NOT IN that are compared one by one.
+const EXCLUDED_VALUES: usize = 64;
+
 /// Whether every row that satisfies all `conditions` satisfies `predicate`. False if unsure.
 pub(crate) fn implies(conditions: &[Expr], predicate: &Expr) -> bool {
     match predicate {
@@ -19,8 +22,32 @@ pub(crate) fn implies(conditions: &[Expr], predicate: &Expr) -> bool {
         Expr::IsNull(value, true) => {
             conditions.iter().any(|it| rejects_null(it, value)) || implies(conditions, value)
         }
-        _ => conditions.iter().any(|condition| is_narrower(condition, predicate)),
+        _ if let Some(all) = inequalities(predicate) => {
+            all.iter().all(|it| implies(conditions, it))
+        }
+        _ => conditions.iter().any(|condition| match inequalities(condition) {
+            Some(all) => all.iter().any(|it| is_narrower(it, predicate)),
+            None => is_narrower(condition, predicate),
+        }),
     }
+}
+
+/// Returns the conjuncts of a short NOT IN, or `<> ALL` of a constant array.
+fn inequalities(condition: &Expr) -> Option<Vec<Expr>> {
+    let (operand, values): (_, Vec<Expr>) = match condition {
+        Expr::InList { expr, list, negated: true } if list.len() <= EXCLUDED_VALUES => {
+            (expr, list.clone())
+        }
+        Expr::Quantified { left, op: CmpOp::NotEq, array, all: true } => match &**array {
+            Expr::Const(Datum::Array(it)) if it.items.len() <= EXCLUDED_VALUES => {
+                (left, it.items.iter().cloned().map(Expr::Const).collect())
+            }
+            _ => return None,
+        },
+        _ => return None,
+    };
+    let unequal = |value| Expr::compare(CmpOp::NotEq, (**operand).clone(), value);
+    Some(values.into_iter().map(unequal).collect())
 }
 
 /// Whether `condition` is never true if `value` is NULL.
@@ -79,6 +106,7 @@ fn is_narrower(condition: &Expr, predicate: &Expr) -> bool {
         (GtEq, Gt | NotEq) => given > bound,
         (Lt, Lt | LtEq | NotEq) | (LtEq, LtEq) => given <= bound,
         (LtEq, Lt | NotEq) => given < bound,
+        (NotEq, NotEq) => given.cmp(bound).is_eq(),
         _ => false,
     };
     value == other && given.iter().all(|given| bounds.iter().any(|bound| follows(given, bound)))
