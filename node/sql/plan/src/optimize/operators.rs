@@ -193,12 +193,12 @@ impl Optimizer<'_> {
     ) -> Result<Planned> {
         let skipped =
             offset.map(|it| self.estimator.count(it)).filter(|it| it.is_finite()).unwrap_or(0.0);
-        let fraction = match limit {
-            Some(limit) => {
-                ((self.estimator.count(limit) + skipped) / self.estimator.rows(input)).min(1.0)
-            }
-            None => 1.0,
-        };
+        // An outer LIMIT may read only some of the rows, but not spare any its lock.
+        let read = if input.has_locks() || limit.is_none() { 1.0 } else { goal.fraction_for(0) };
+        let fraction = limit.map_or(1.0, |limit| {
+            let rows = self.estimator.rows(input);
+            ((self.estimator.count(limit).min(rows) * read + skipped) / rows).min(1.0)
+        });
         let mut planned = self.plan(input, Goal { order: &[], fraction, ..goal })?;
         let mut fallback = None;
         if limit.is_some() {
@@ -208,11 +208,12 @@ impl Optimizer<'_> {
             limit.map_or(planned.rows, |it| planned.rows.min(self.estimator.count(it).max(1.0)));
         let [limit, offset] = [limit, offset].map(|it| it.map(|e| self.bind(e, &[])).transpose());
         let (limit, offset) = (limit?, offset?);
-        if let (Some(limit), None) = (&limit, &offset) {
+        // A scan with a limit asks for all those rows at once.
+        if let (Some(limit), None, 1.0..) = (&limit, &offset, read) {
             push_limit(&mut planned.plan, limit);
         }
         Ok(Planned {
-            fraction: 1.0,
+            fraction: read,
             ..planned.then(0.0, |input| Plan::Limit { input, limit, offset, fallback })
         })
     }

@@ -115,6 +115,7 @@ const QUERIES: &[(u64, &str)] = &[
         10,
         "SELECT * FROM (SELECT id, created FROM orders) s ORDER BY created DESC, id DESC LIMIT 10",
     ),
+    (4, "SELECT * FROM (SELECT * FROM orders ORDER BY created DESC LIMIT 1500) s LIMIT 3"),
     (3, "WITH c AS MATERIALIZED (SELECT * FROM items) SELECT * FROM c LIMIT 3"),
     (1, "WITH c AS MATERIALIZED (SELECT 1 / (1 - id) FROM items) SELECT * FROM c LIMIT 1"),
     (11, "SELECT id FROM orders UNION ALL SELECT id FROM items ORDER BY id LIMIT 10"),
