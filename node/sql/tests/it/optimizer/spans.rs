@@ -9,9 +9,11 @@ use crate::harness::{Cluster, block_on, rows};
 
 const QUERIES_PER_SCHEMA: usize = 150;
 
-/// Each column with its type and its values. Control characters sort before the padding of a
-/// `char(n)`.
-const COLUMNS: &[(&str, &str, &[&str])] = &[
+/// A column's name, type and values.
+type Column = (&'static str, &'static str, &'static [&'static str]);
+
+/// Control characters sort before the padding of a `char(n)`.
+const COLUMNS: &[Column] = &[
     ("i", "int", &["-1", "0", "1", "2", "3", "4"]),
     ("c", "char(3)", &["''", "'a'", "'a '", "E'a\\t'", "E'a\\tb'", "'a b'", "'a!'", "'ab'", "'é'"]),
     ("s", "text", &["''", "'a'", "'a '", "E'a\\n'", "'ab'", "'b'"]),
@@ -21,8 +23,8 @@ const COLUMNS: &[(&str, &str, &[&str])] = &[
 
 struct Generator {
     rng: StdRng,
-    /// The columns of the index, by their places in [`COLUMNS`].
-    key: Vec<usize>,
+    /// The columns of the index.
+    key: [Column; 2],
 }
 
 impl Generator {
@@ -30,12 +32,12 @@ impl Generator {
         options.choose(&mut self.rng).unwrap()
     }
 
-    fn value(&mut self, column: usize) -> &'static str {
-        if self.rng.random_ratio(1, 10) { "NULL" } else { self.pick(COLUMNS[column].2) }
+    fn value(&mut self, column: Column) -> &'static str {
+        if self.rng.random_ratio(1, 10) { "NULL" } else { self.pick(column.2) }
     }
 
-    fn test(&mut self, column: usize) -> String {
-        let (name, a, b) = (COLUMNS[column].0, self.value(column), self.value(column));
+    fn test(&mut self, column: Column) -> String {
+        let (name, a, b) = (column.0, self.value(column), self.value(column));
         match self.rng.random_range(0..10) {
             0 => format!("{name} IS {} NULL", self.pick(&["", "", "NOT"])),
             1 => format!("{name} IN ({a}, {b})"),
@@ -47,8 +49,8 @@ impl Generator {
 
     /// Draws conditions on the key columns from `first` on, and sometimes one on the primary key.
     fn branch(&mut self, first: usize) -> String {
-        let key = self.key[first..self.rng.random_range(first + 1..=self.key.len())].to_vec();
-        let mut tests = Vec::from_iter(key.into_iter().map(|it| self.test(it)));
+        let key = self.key.into_iter().skip(first).take(self.rng.random_range(1..=2));
+        let mut tests = Vec::from_iter(key.map(|it| self.test(it)));
         if self.rng.random_ratio(1, 4) {
             let op = self.pick(&["=", "=", ">", "<>"]);
             tests.push(format!("id {op} {}", self.rng.random_range(0..120)));
@@ -57,8 +59,8 @@ impl Generator {
     }
 
     fn condition(&mut self) -> String {
-        let (first, last) = (self.key[0], self.key[1]);
-        let (a, b) = (COLUMNS[first].0, COLUMNS[last].0);
+        let [first, last] = self.key;
+        let (a, b) = (first.0, last.0);
         let count = if self.rng.random_ratio(1, 20) { 70 } else { self.rng.random_range(1..5) };
         let mut or = |first| Vec::from_iter((0..count).map(|_| self.branch(first))).join(" OR ");
         let (whole, rest) = (or(0), or(1));
@@ -79,22 +81,21 @@ impl Generator {
     }
 
     fn order(&mut self) -> String {
-        let key = self.key[self.rng.random_range(0..=2).min(self.key.len())..].to_vec();
+        let key = self.key.into_iter().skip(self.rng.random_range(0..=2));
         let direction = self.pick(&["", "DESC"]);
-        let keys = key.into_iter().map(|it| {
-            format!("{} {direction} {}, ", COLUMNS[it].0, self.pick(&["", "", "NULLS FIRST"]))
-        });
+        let keys =
+            key.map(|it| format!("{} {direction} {}, ", it.0, self.pick(&["", "", "NULLS FIRST"])));
         let keys = String::from_iter(keys);
         format!("ORDER BY {keys} id {direction} {}", self.pick(&["", "LIMIT 1", "LIMIT 7"]))
     }
 
     fn schema(&mut self) -> String {
         let columns = COLUMNS.iter().map(|(name, ty, _)| format!("{name} {ty}, "));
-        let key = self.key.clone().into_iter();
-        let key = key.map(|it| format!("{} {}", COLUMNS[it].0, self.pick(&["", "", "DESC"])));
+        let key = self.key.into_iter();
+        let key = key.map(|it| format!("{} {}", it.0, self.pick(&["", "", "DESC"])));
         let key = Vec::from_iter(key).join(", ");
         let rows = (0..120).map(|id| {
-            let values = Vec::from_iter((0..COLUMNS.len()).map(|it| self.value(it)));
+            let values = Vec::from_iter(COLUMNS.iter().map(|it| self.value(*it)));
             format!("({}, {id}, {})", values.join(", "), id % 3)
         });
         let rows = Vec::from_iter(rows).join(", ");
@@ -117,7 +118,7 @@ impl Generator {
 /// Checks the queries of one schema, and returns the number that had rows and spans from an OR.
 fn check(seed: u64) -> usize {
     let mut rng = StdRng::seed_from_u64(seed);
-    let key = rand::seq::index::sample(&mut rng, COLUMNS.len(), 2).into_vec();
+    let key = COLUMNS.sample_array(&mut rng).unwrap();
     let mut generator = Generator { rng, key };
     let cluster = Cluster::of_seed(1, seed).upgraded();
     cluster.set_regions(&["eu", "us"]);
