@@ -74,6 +74,10 @@ impl Parts<'_> {
         std::mem::swap(&mut self.left, &mut self.right);
         self.keys.iter_mut().for_each(|(left, right)| std::mem::swap(left, right));
         self.lookups.iter_mut().for_each(|it| it.is_left = !it.is_left);
+        // The lookups that may replace the former right side do not have its order.
+        if self.lookups.iter().any(|it| it.is_left) {
+            self.left.order = RowOrder::default();
+        }
         if self.kind == JoinKind::Left {
             self.kind = JoinKind::Right;
         }

@@ -127,3 +127,35 @@ fn a_join_with_a_fixed_large_tenant_keeps_the_order_of_an_index() {
         assert!(total(&plan, "rows read") <= 80, "{query}: {plan:#?}");
     }
 }
+
+#[test]
+fn a_swapped_hash_join_does_not_promise_the_order_that_its_lookups_lack() {
+    let cluster = Cluster::new(1).upgraded();
+    let (mut session, mut as_written) = (cluster.session(0), cluster.session(0));
+    block_on(rows(
+        &mut session,
+        "CREATE TABLE big (id int, a int, c int, PRIMARY KEY (c, id), INDEX (a));
+         CREATE TABLE few (id int PRIMARY KEY, a int, c int);
+         CREATE TABLE tags (id int, c int, PRIMARY KEY (c, id));
+         INSERT INTO big SELECT n, n % 2 + 2, n % 3 FROM generate_series(1, 12) n;
+         INSERT INTO few VALUES (1, 2, 0), (2, 3, 0); INSERT INTO tags VALUES (1, 0), (2, 2)",
+    ));
+    block_on(rows(&mut as_written, "SET enable_optimizer = off"));
+    let joined = "JOIN few ON big.a = few.a AND few.c < few.a";
+    let mut switches = 0;
+    for query in [
+        format!("SELECT big.c FROM big {joined} ORDER BY big.c"),
+        "SELECT big.c FROM few JOIN big ON big.a = few.a AND few.c < few.a ORDER BY 1".to_owned(),
+        format!("SELECT big.c, count(*) FROM big {joined} GROUP BY 1 ORDER BY 2, 1"),
+        format!(
+            "SELECT big.c + 0, tags.c FROM big LEFT JOIN tags ON tags.c = big.c {joined}
+             AND few.id > coalesce(tags.c, 0) ORDER BY 1, 2"
+        ),
+    ] {
+        let expected = block_on(rows(&mut as_written, &query));
+        assert_eq!(block_on(rows(&mut session, &query)), expected, "{query}");
+        let plan = block_on(rows(&mut session, &format!("EXPLAIN ANALYZE {query}")));
+        switches += plan.iter().filter(|it| it.ends_with("switched to lookups")).count();
+    }
+    assert!(switches > 0);
+}
