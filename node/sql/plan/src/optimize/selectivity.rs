@@ -253,12 +253,16 @@ impl<'a> Estimator<'a> {
         }
     }
 
-    /// Returns the value of an expression if it is known now. A time such as `now()` counts.
+    /// Returns the value of an expression if it is known now. A time such as `now()` counts, and so
+    /// does the cast of a constant, as in every comparison with a `char(n)`.
     fn value(&self, e: &Expr, column: ColumnEstimate<'_>) -> Option<Datum> {
         let is_time = column.spec.is_some_and(|it| it.ty.category() == Category::DateTime);
+        let is_cast = matches!(e, Expr::Cast { expr, .. } if matches!(**expr, Expr::Const(_)));
         match e {
             Expr::Const(value) => Some(value.clone()),
-            e if is_time && e.is_row_independent() => e.eval(&EvalCtx::new(self.env), &[]).ok(),
+            e if is_cast || is_time && e.is_row_independent() => {
+                e.eval(&EvalCtx::new(self.env), &[]).ok()
+            }
             _ => None,
         }
     }
@@ -347,13 +351,11 @@ impl<'a> Estimator<'a> {
         if distribution.largest_share() > SKEW * distribution.rare_share(distinct) {
             self.note_guess(value, distribution.largest_share() * column.table_rows.unwrap_or(0.0));
         }
-        let stored = match (operand, value, column.spec) {
-            (Expr::Column(_), Expr::Const(value), _) => value.clone(),
-            (_, Expr::Const(value), _) if matches!(column.origin, Origin::IndexedExpression) => {
-                value.clone()
-            }
-            (_, Expr::Const(value), Some(spec)) if spec.ty == SqlType::Bpchar => {
-                Padding::of(spec, spec.ty).pad(value)
+        let stored = match (operand, self.value(value, column), column.spec) {
+            (Expr::Column(_), Some(value), _) => value,
+            (_, Some(value), _) if matches!(column.origin, Origin::IndexedExpression) => value,
+            (_, Some(value), Some(spec)) if spec.ty == SqlType::Bpchar => {
+                Padding::of(spec, spec.ty).pad(&value)
             }
             _ => return column.average_share(),
         };

@@ -47,3 +47,17 @@ fn a_table_with_replica_constraints_stores_no_prefixes() {
     block_on(rows(&mut session, constrain));
     assert_eq!(estimate(&mut session, "path LIKE '/img/%'"), "20");
 }
+
+#[test]
+fn a_rare_value_is_recognized_through_the_cast_of_its_constant() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    let mut run = |sql: &str| block_on(rows(&mut session, sql));
+    run("CREATE TABLE t (id int PRIMARY KEY, c char(3), at timestamptz, v int, INDEX (c), INDEX (at));
+         INSERT INTO t SELECT n, 'US', '2024-01-01' FROM generate_series(1, 1000) n;
+         INSERT INTO t VALUES (0, 'NZ', '2024-01-02'); ANALYZE t");
+    for condition in ["c = 'NZ'", "c IN ('NZ', 'FJ')", "at = date '2024-01-02'"] {
+        let plan = run(&format!("EXPLAIN ANALYZE SELECT * FROM t WHERE {condition}"));
+        assert_eq!(total(&plan, "rows read"), 2, "{condition}: {plan:#?}");
+    }
+}
