@@ -13,6 +13,7 @@ use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::bounds::{Bound, KeyExpr, comparison, time_keys};
 use super::branches::Branches;
+use super::implication::not_null_operand;
 use super::key_space::KeySpace;
 use super::padding::{Padding, is_stripped};
 
@@ -248,7 +249,7 @@ impl Constraint {
                 continue;
             }
             match condition {
-                Expr::IsNull(e, true) if **e == first.0 => {
+                _ if not_null_operand(condition) == Some(&first.0) => {
                     self.excludes_null = true;
                     *used = self.condition_use(true);
                 }

@@ -50,10 +50,27 @@ fn inequalities(condition: &Expr) -> Option<Vec<Expr>> {
     Some(values.into_iter().map(unequal).collect())
 }
 
+/// Returns the operand of IS NOT NULL, or the column of `NOT (column IS NULL)`. The two differ only
+/// for records, which no table has.
+pub(super) fn not_null_operand(condition: &Expr) -> Option<&Expr> {
+    match condition {
+        Expr::IsNull(e, true) => Some(e),
+        Expr::Not(test) if let Expr::IsNull(e, false) = &**test => {
+            matches!(**e, Expr::Column(_)).then_some(e)
+        }
+        _ => None,
+    }
+}
+
 /// Whether `condition` is never true if `value` is NULL.
 fn rejects_null(condition: &Expr, value: &Expr) -> bool {
+    let is_value = |e: &Expr| match (e, value) {
+        (Expr::Cast { expr, .. }, Expr::Column(_)) => **expr == *value,
+        _ => e == value,
+    };
     match condition {
-        Expr::Compare(_, left, right) => **left == *value || **right == *value,
+        Expr::Compare(_, left, right) => is_value(left) || is_value(right),
+        _ if not_null_operand(condition) == Some(value) => true,
         Expr::InList { expr, .. } | Expr::Quantified { left: expr, all: false, .. } => {
             **expr == *value
         }

@@ -40,6 +40,7 @@ impl Generator {
         let (name, a, b) = (column.0, self.value(column), self.value(column));
         match self.rng.random_range(0..10) {
             0 => format!("{name} IS {} NULL", self.pick(&["", "", "NOT"])),
+            9 => format!("NOT ({name} IS NULL)"),
             1 => format!("{name} IN ({a}, {b})"),
             2 => format!("{name} BETWEEN {a} AND {b}"),
             3..6 => format!("{name} {} {a}", self.pick(&["<", "<=", ">", ">="])),
