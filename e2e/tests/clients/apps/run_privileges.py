@@ -29,6 +29,9 @@ DIFFERENCES = {
 ORPHANED_GRANTS = """SELECT FROM pg_attribute, aclexplode(attacl) WHERE attacl IS NOT NULL
     AND NOT has_column_privilege(grantor, attrelid, attnum, privilege_type || ' WITH GRANT OPTION')"""
 MEMBERSHIP = re.compile(r"(GRANT|REVOKE) (?!.* ON ).*")
+# A session whose SET ROLE has outlived its membership. crdb refuses its statements, so a world ends
+# once PostgreSQL has one.
+REVOKED_ROLE = "SELECT WHERE NOT pg_has_role(session_user, current_user, 'MEMBER')"
 REVOKE = re.compile(
     r"REVOKE (?P<option>GRANT OPTION FOR )?(?P<privileges>[A-Z, ]+?)(?: \((?P<columns>.*)\))? "
     r"ON (?:SCHEMA )?(?P<name>\S+) FROM (?P<grantee>\w+)"
@@ -213,8 +216,11 @@ def joins_unreadable_view(reference, sql):
     return any(outcome(reference, f"SELECT count(*) FROM {view}")[0] == "42501" for view in views)
 
 
-def difference_after(reference, user, sql):
+def difference_after(sessions, user, sql):
     """Names the deliberate difference in grants that a successful statement has left, if any."""
+    reference = sessions[user][0]
+    if MEMBERSHIP.fullmatch(sql) and any(has_rows(it, REVOKED_ROLE) for it, _ in sessions.values()):
+        return "a revoked current role"
     if sql.startswith("REVOKE") and has_rows(reference, ORPHANED_GRANTS):
         return "an orphaned grant"
     revoke = REVOKE.match(sql)
@@ -262,7 +268,7 @@ def run_world(rng, world, counts):
         sessions[user] = [connect(user, reference, database), connect(user, nodes[at % len(nodes)], database)]
     for _ in range(STATEMENTS_PER_WORLD):
         user, sql = generator.statement()
-        if run(user, sql) and (difference := difference_after(sessions[user][0], user, sql)):
+        if run(user, sql) and (difference := difference_after(sessions, user, sql)):
             counts[f"worlds ended by {difference}"] += 1
             break
     for table in (f"{schema}.{name}" for schema in SCHEMAS for name in TABLES):
