@@ -6,7 +6,7 @@ use std::error::Error;
 const SERIALIZED: &str = "
     SurveyInfo SilentNode WhatIfResponse RangeImpact TableImpact DistributionResponse
     ObjectDistribution ZoneSummary RangeDetailsResponse RangeDetail ReplicaDetail MovesResponse
-    ReplicaMove DecommissionState RangeCounts PeerLink";
+    ReplicaMove DecommissionState RangeCounts PeerLink DatabaseImpact";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let files = [

@@ -132,6 +132,8 @@ pub struct SpanConfig {
     pub range_max_bytes: u64,
     /// The time for which overwritten versions are kept.
     pub gc_ttl: Duration,
+    /// Whether every replica serves current reads, at the cost of slow writes.
+    pub global_reads: bool,
 }
 
 impl Default for SpanConfig {
@@ -147,6 +149,7 @@ impl Default for SpanConfig {
             range_min_bytes: 128 << 20,
             range_max_bytes: 512 << 20,
             gc_ttl: Duration::from_secs(14_400),
+            global_reads: false,
         }
     }
 }
@@ -227,6 +230,10 @@ pub struct SpanConfigs {
     first: Arc<SpanConfig>,
     /// The other configurations, each under the first key it applies to.
     starts: BTreeMap<Key, Arc<SpanConfig>>,
+    /// Whether any configuration has global reads.
+    has_global_reads: bool,
+    /// Whether any configuration but the first excludes stores.
+    has_confinement: bool,
 }
 
 impl SpanConfigs {
@@ -246,7 +253,41 @@ impl SpanConfigs {
             before = Arc::clone(config);
             differs
         });
-        Self { first, starts }
+        let has_global_reads = starts.values().chain([&first]).any(|it| it.global_reads);
+        let has_confinement = starts.values().any(|it| Self::confines(&first, it));
+        Self { first, starts, has_global_reads, has_confinement }
+    }
+
+    /// Whether `key` has global reads. Most clusters have none, and need no lookup.
+    #[must_use]
+    pub fn has_global_reads(&self, key: &[u8]) -> bool {
+        self.has_global_reads && self.at(key).global_reads
+    }
+
+    /// Whether `config` excludes stores that `default` may allow.
+    fn confines(default: &SpanConfig, config: &SpanConfig) -> bool {
+        config.excludes_stores() && !config.binding_constraints().eq(default.binding_constraints())
+    }
+
+    /// Returns the keys of its table that share the configuration of `key`, if that confines it.
+    #[must_use]
+    pub fn confined_span(&self, key: &[u8]) -> Option<Span> {
+        if !self.has_confinement || !Self::confines(&self.first, self.at(key)) {
+            return None;
+        }
+        let table = crdb_keys::layout::table_span(crdb_keys::layout::table_of(key)?);
+        let below = (std::ops::Bound::Unbounded, std::ops::Bound::Included(key));
+        let start = self.starts.range::<[u8], _>(below).next_back()?.0.clone().max(table.start);
+        let end = self.boundary(&Span::new(start.clone(), table.end.clone())).cloned();
+        Some(Span::new(start, end.unwrap_or(table.end)))
+    }
+
+    /// Whether `key` is not confined, or to the same stores as `place`.
+    #[must_use]
+    pub fn may_store_at(&self, place: &[u8], key: &[u8]) -> bool {
+        !self.has_confinement
+            || !Self::confines(&self.first, self.at(key))
+            || self.at(key).binding_constraints().eq(self.at(place).binding_constraints())
     }
 
     /// The configuration of `key`.

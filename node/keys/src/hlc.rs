@@ -112,6 +112,14 @@ impl Clock {
         *last = (*last).max(timestamp);
     }
 
+    /// Returns the time until the clock passes `timestamp`, or `None` if it has.
+    #[must_use]
+    pub fn time_until(&self, timestamp: Timestamp) -> Option<Duration> {
+        let is_ahead = timestamp >= self.now();
+        let nanos = || timestamp.wall_nanos.saturating_sub(self.wall_nanos()) + 1;
+        is_ahead.then(|| Duration::from_nanos(nanos()))
+    }
+
     /// Reads the wall clock, which is not monotonic.
     #[must_use]
     pub fn wall_nanos(&self) -> u64 {

@@ -16,6 +16,7 @@
 
 mod classify;
 mod lock_timeout;
+mod regions;
 
 use std::cmp::Reverse;
 use std::future::poll_fn;
@@ -24,8 +25,8 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use crdb_keys::NodeId;
-use crdb_proto::kv;
+use crdb_keys::hlc::Clock;
+use crdb_keys::{NodeId, Timestamp};
 use crdb_proto::kv::{
     BatchHeader, BatchRequest, BatchResponse, GetRequest, RangeDescriptor, Request, request,
 };
@@ -189,7 +190,7 @@ impl DistSender {
     pub(crate) async fn route_once(&self, batch: &mut BatchRequest) -> Result<Routed, SendError> {
         let writes = batch.has_writes();
         let mut locks = LockTimeout::new(batch, self.config.timeout / 2);
-        let nearest = !writes && batch.header.as_ref().is_some_and(is_nearest);
+        let nearest = !writes && self.goes_to_nearest(batch);
         let now = self.transport.elapsed();
         let (fail_at, mut lookup) = (now + self.config.timeout, BackgroundLookup::new(now));
         let backoff = self.config.backoff_min;
@@ -201,6 +202,10 @@ impl DistSender {
                 locks.restore_timeout(batch);
                 return Ok(Routed::MultiRange);
             };
+            // The nearest replica may serve a read without its quorum.
+            if !nearest || !round.tried.is_empty() {
+                self.check_reachable(&range.descriptor)?;
+            }
             set_routing_header(batch, &range.descriptor, self.transport.local_node());
             locks.apply(batch);
             let outcome = if writes {
@@ -360,18 +365,14 @@ impl DistSender {
                     timer = None
                 }
                 WriteEvent::Silence
-                    if moved_to.is_some() || self.transport.elapsed() >= round.fail_at =>
+                    if moved_to.is_some()
+                        || self.transport.elapsed() >= round.fail_at
+                        || self.unreachable_regions(&range.descriptor).is_some() =>
                 {
                     if ticket.take() {
                         return Some(self.classify(node, withdrawn(), range, round, true));
                     }
-                    let message = match moved_to {
-                        Some(other) => {
-                            format!("{node} did not respond and the lease has moved to {other}")
-                        }
-                        None => format!("{node} did not answer in time"),
-                    };
-                    return Some(NextAction::Fail(SendError::Ambiguous { message }));
+                    return Some(NextAction::Fail(unanswered_write(node, moved_to)));
                 }
                 WriteEvent::Silence => {
                     newer = self.newer_range(batch, range, &[node], lookup);
@@ -476,7 +477,10 @@ impl DistSender {
                     let reason = "no replica answered, and the range has changed".to_owned();
                     return Some(NextAction::Next { reason, hint: None, rerouted: true });
                 }
-                None if self.transport.elapsed() >= round.fail_at => {
+                None if self.transport.elapsed() >= round.fail_at
+                    || self.unreachable_regions(&range.descriptor).is_some() =>
+                {
+                    round.tried.extend(&pending);
                     let reason = "no replica answered in time".to_owned();
                     return Some(NextAction::Next { reason, hint: None, rerouted: false });
                 }
@@ -535,6 +539,31 @@ impl Sender for DistSender {
         leaseholder.is_some_and(|node| node != self.transport.local_node())
     }
 
+    fn has_global_reads(&self, key: &[u8]) -> bool {
+        self.transport.has_global_reads(key)
+    }
+
+    fn confined_span(&self, key: &[u8]) -> Option<crdb_keys::Span> {
+        let mut span = self.transport.confined_span(key)?;
+        if let Some(range) = self.cache().lookup(key) {
+            span.start = span.start.max(range.descriptor.start_key.clone());
+            span.end = span.end.min(range.descriptor.end_key.clone());
+        }
+        Some(span)
+    }
+
+    fn may_store_at(&self, place: &[u8], key: &[u8]) -> bool {
+        self.transport.may_store_at(place, key)
+    }
+
+    fn wait_for_clock<'a>(&'a self, clock: &'a Clock, at: Timestamp) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            while let Some(left) = clock.time_until(at) {
+                self.transport.sleep(left).await;
+            }
+        })
+    }
+
     fn range_boundary<'a>(
         &'a self,
         span: &'a crdb_keys::Span,
@@ -552,10 +581,6 @@ fn writes_intents(batch: &BatchRequest) -> bool {
     let is_of_record =
         |request: &Request| matches!(request.kind, Some(EndTxn(_) | HeartbeatTxn(_)));
     batch.header.as_ref().is_some_and(goes_on) && !batch.requests.iter().any(is_of_record)
-}
-
-fn is_nearest(header: &BatchHeader) -> bool {
-    header.routing() == kv::Routing::Nearest
 }
 
 pub(crate) fn set_routing_header(
@@ -583,4 +608,13 @@ fn probe(batch: &BatchRequest, range: &CachedRange) -> BatchRequest {
     let mut probe = BatchRequest { header: None, requests: vec![get] };
     set_routing_header(&mut probe, &range.descriptor, NodeId(0));
     probe
+}
+
+/// The error for a write that `node` has not answered, and may have applied.
+fn unanswered_write(node: NodeId, moved_to: Option<NodeId>) -> SendError {
+    let message = match moved_to {
+        Some(other) => format!("{node} did not respond and the lease has moved to {other}"),
+        None => format!("{node} did not answer in time"),
+    };
+    SendError::Ambiguous { message }
 }

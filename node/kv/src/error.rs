@@ -104,6 +104,12 @@ pub enum SendError {
         /// The GC threshold. Reads at or above it are served.
         threshold: Timestamp,
     },
+    /// A bounded-staleness read cannot be served without waiting: repeat it at `resolved`.
+    #[error("the nearest replica can serve the keys only up to {resolved}")]
+    NotResolved {
+        /// The newest timestamp that the replica can serve. It may be below the read's bound.
+        resolved: Timestamp,
+    },
     /// Writes that must be atomic exceed the maximum command size (SQLSTATE 54000).
     #[error("the write of {bytes} bytes exceeds the maximum command size of {limit} bytes")]
     TooLarge {
@@ -169,6 +175,9 @@ impl SendError {
             Some(Kind::ReadBelowThreshold(e)) => Self::ReadBelowThreshold {
                 threshold: e.threshold.map(Into::into).unwrap_or_default(),
             },
+            Some(Kind::NotResolved(e)) => {
+                Self::NotResolved { resolved: e.resolved.map(Into::into).unwrap_or_default() }
+            }
             Some(Kind::TooLarge(e)) => {
                 Self::TooLarge { key: e.key.into(), bytes: e.bytes, limit: e.limit }
             }

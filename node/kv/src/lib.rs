@@ -39,7 +39,8 @@ mod tests;
 mod transport;
 mod txn;
 
-use crdb_keys::{Key, Span};
+use crdb_keys::hlc::Clock;
+use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 pub use crdb_storage::evaluate::{ProcessedRow, ScanInterpreter, ScanProgram};
 pub use dist_sender::{DistSender, DistSenderConfig};
@@ -56,8 +57,8 @@ pub use short_path::try_serve;
 pub use transport::{LastKeepalive, SendTicket, Transport, TransportError};
 pub use txn::{
     AsOf, CatalogVersions, CommitInfo, CommitKind, CommitOutcome, PendingReleases, ReadOptions,
-    RetryCause, SavepointId, Sleep, Txn, TxnClient, TxnClientConfig, TxnCounts, TxnDeadline,
-    TxnError, TxnOptions,
+    RetryCause, SavepointId, Sleep, StalenessBound, Txn, TxnClient, TxnClientConfig, TxnCounts,
+    TxnDeadline, TxnError, TxnOptions,
 };
 
 /// Executes batches on whichever range holds their keys.
@@ -81,6 +82,29 @@ pub trait Sender: Send + Sync + 'static {
     /// Whether another node is believed to serve `key`. A hint: it may be wrong either way.
     fn is_remote(&self, _key: &[u8]) -> bool {
         false
+    }
+
+    /// Whether the zone configuration of `key` has global reads. A hint: its range may follow an
+    /// older or a newer one.
+    fn has_global_reads(&self, _key: &[u8]) -> bool {
+        false
+    }
+
+    /// Returns a span around `key` that reveals nothing of it, if its zone configuration confines
+    /// it. The span is within one table, and within one range as far as the sender knows.
+    fn confined_span(&self, _key: &[u8]) -> Option<Span> {
+        None
+    }
+
+    /// Whether `key` may be stored on the nodes that hold `place`.
+    fn may_store_at(&self, _place: &[u8], _key: &[u8]) -> bool {
+        true
+    }
+
+    /// Completes when `clock` has passed `at`. A sender that never reaches a range with global
+    /// reads gets no timestamp in the future, and need not wait.
+    fn wait_for_clock<'a>(&'a self, _clock: &'a Clock, _at: Timestamp) -> BoxFuture<'a, ()> {
+        Box::pin(std::future::ready(()))
     }
 
     /// Returns the first range boundary inside `span`, or with `reverse` the last. A hint: ranges

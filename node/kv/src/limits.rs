@@ -81,6 +81,10 @@ crdb_settings::limits! {
         pub jobs_running: usize = 1024, min 1;
         /// Sub-batches of one batch that are in flight at a time.
         pub parallel_sub_batches: usize = 16, min 1;
+        /// The same for a batch whose responses are small, such as one that writes.
+        pub parallel_small_sub_batches: usize = 128, min 1;
+        /// Descriptors that one range lookup reads.
+        pub lookup_ranges: u64 = 64, min 1;
         /// Attempts of a non-transactional read across ranges that keeps finding uncertain values.
         pub uncertainty_retries: usize = 16, min 16;
         /// Bytes of rows that a scan without a limit may return before it fails.

@@ -8,7 +8,8 @@
 //!
 //! All reads are served at one timestamp. If the batch has none, the first range picks it, and the
 //! other ranges get it together with an uncertainty interval. Outside a transaction, an uncertain
-//! version restarts the whole batch at that version's timestamp.
+//! version restarts the whole batch at that version's timestamp. A transaction asks no other region
+//! for a timestamp alone: a range of its own region picks it, or else its gateway's clock.
 //!
 //! Invariants:
 //! 1. A batch that must be atomic is never split.
@@ -17,7 +18,9 @@
 //! 3. A read-only batch sends no further sub-batch once its gets exceed their budget.
 
 use crdb_keys::{Key, Span, Timestamp};
-use crdb_proto::kv::{BatchHeader, BatchRequest, BatchResponse, Response, request};
+use crdb_proto::kv::{
+    BatchHeader, BatchRequest, BatchResponse, LockStrength, Request, Response, request,
+};
 use futures::future::BoxFuture;
 use futures::stream;
 use futures::stream::StreamExt as _;
@@ -143,12 +146,18 @@ impl DistSender {
             if lookups.is_empty() {
                 return Ok(());
             }
-            let sub_batches = splitter.split(self.key_bounds(lookups).await?);
+            let mut sub_batches = splitter.split(self.key_bounds(lookups).await?);
             if sub_batches.is_empty() {
                 return Err(SendError::Invalid { message: "the batch names no key".to_owned() });
             }
             let before = splitter.progress();
             let mut answered = 0;
+            if reads && header.read_timestamp.is_none() && header.txn.is_some() {
+                match sub_batches.iter().position(|it| !self.is_far(&it.key_bounds.start)) {
+                    Some(near) => sub_batches.swap(0, near),
+                    None => header.read_timestamp = header.observed,
+                }
+            }
             if reads && header.read_timestamp.is_none() {
                 self.send_first(&sub_batches, header, splitter, totals).await?;
                 answered = 1;
@@ -215,8 +224,12 @@ impl DistSender {
             .into_iter()
             .map(|sub_batch| Box::pin(answer(sub_batch)) as BoxFuture<'_, _>)
             .collect();
-        let mut answers =
-            stream::iter(sends).buffer_unordered(self.config.limits.parallel_sub_batches);
+        let limits = &self.config.limits;
+        let most = match writes || sub_batches.iter().all(is_small) {
+            true => limits.parallel_small_sub_batches,
+            false => limits.parallel_sub_batches,
+        };
+        let mut answers = stream::iter(sends).buffer_unordered(most);
         let mut failed: Option<SendError> = None;
         for _ in sub_batches {
             if !writes {
@@ -295,6 +308,16 @@ impl DistSender {
             }
         }
         Ok(trim_overlaps(key_bounds))
+    }
+}
+
+/// Whether the response to a sub-batch is small: it has no rows, or one key's, or those of a scan
+/// that shares a byte limit with the other ranges.
+fn is_small(sub_batch: &SubBatch) -> bool {
+    match sub_batch.requests.as_slice() {
+        [Request { kind: Some(request::Kind::Get(get)) }] => get.lock() != LockStrength::LockNone,
+        [Request { kind: Some(request::Kind::Scan(scan)) }] => scan.max_bytes > 0,
+        all => all.iter().all(|it| matches!(it.kind, Some(request::Kind::Validate(_)))),
     }
 }
 

@@ -25,11 +25,13 @@ pub enum PlantedTxnBug {
     ForgetRows,
     /// The resume span of a rollback to a savepoint is dropped.
     ForgetReverts,
+    /// A transaction commits at the present, although its intents are in the future.
+    CommitsBelowIntents,
 }
 
 impl PlantedTxnBug {
     /// All planted bugs.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::SkipUncertaintyRestart,
         Self::SkipRefresh,
         Self::RetryAmbiguous,
@@ -38,6 +40,7 @@ impl PlantedTxnBug {
         Self::ForgetIntents,
         Self::ForgetRows,
         Self::ForgetReverts,
+        Self::CommitsBelowIntents,
     ];
 }
 
@@ -52,6 +55,7 @@ impl fmt::Display for PlantedTxnBug {
             Self::ForgetIntents => "forget-intents",
             Self::ForgetRows => "forget-rows",
             Self::ForgetReverts => "forget-reverts",
+            Self::CommitsBelowIntents => "commits-below-intents",
         })
     }
 }

@@ -1,12 +1,17 @@
 //! Range lookup: finds the range of a key in the cache, or else in the meta range.
 //!
-//! The result is a hint. A range that no longer holds the key responds with `RangeMismatch`.
+//! The result is a hint. A range that no longer holds the key responds with `RangeMismatch`. A node
+//! that is cut off from the meta range's quorum uses its own replicas, and reads the nearest
+//! replica of the meta range at whatever timestamp that can serve.
 
 use std::sync::Arc;
 
 use crdb_keys::pretty::Pretty;
-use crdb_keys::{NodeId, Span, layout};
-use crdb_proto::kv::{self, BatchRequest, RangeDescriptor, Request, ScanRequest, request};
+use crdb_keys::{NodeId, Span, Timestamp, layout};
+use crdb_proto::kv::{
+    self, BatchHeader, BatchRequest, BatchResponse, RangeDescriptor, Request, Routing, ScanRequest,
+    request,
+};
 use prost::Message as _;
 
 use crate::background_lookup::BackgroundLookup;
@@ -90,7 +95,18 @@ impl DistSender {
             let message = format!("no range ever holds the key {}", Pretty(key));
             return Err(SendError::Invalid { message });
         }
+        if self.is_cut_off_from_meta() {
+            self.transport.local_descriptor(key).map(|it| self.cache.insert(it));
+            if let Some(range) = self.cache.lookup(key) {
+                return Ok(range);
+            }
+        }
         self.find_in_meta(layout::meta_lookup_span(key), |cache| cache.lookup(key)).await
+    }
+
+    fn is_cut_off_from_meta(&self) -> bool {
+        let meta = self.cache.lookup(&layout::meta_span().start);
+        meta.is_some_and(|it| self.unreachable_regions(&it.descriptor).is_some())
     }
 
     /// The range that holds the keys right before `end`.
@@ -128,31 +144,54 @@ impl DistSender {
         }
     }
 
-    /// Caches the first descriptor of a span of the meta range.
+    /// Caches the first descriptors of a span of the meta range. A scan needs the later ones next.
     async fn read_meta(&self, span: Span) -> Result<(), SendError> {
         let mut rest = ResumeSpan::Remaining(span.into());
-        let row = loop {
+        let rows = loop {
             let ResumeSpan::Remaining(span) = rest else {
                 return Err(lookup_error("no meta entry covers it"));
             };
-            let (start, end) = (span.start, span.end);
-            let scan = ScanRequest { start, end, max_rows: 1, ..ScanRequest::default() };
-            let request = Request { kind: Some(request::Kind::Scan(scan)) };
-            let batch = BatchRequest { header: None, requests: vec![request] };
-            let response = self.send(batch).await?;
+            let (start, end, max_rows) = (span.start, span.end, self.config.limits.lookup_ranges);
+            let scan = ScanRequest { start, end, max_rows, ..ScanRequest::default() };
+            let response = self.scan_meta(scan).await?;
             let found = response.responses.into_iter().next().and_then(|r| r.kind);
             let Some(kv::response::Kind::Scan(mut found)) = found else {
                 return Err(lookup_error("the meta range returned the wrong kind of response"));
             };
             rest = ResumeSpan::take(&mut found.resume);
-            if let Some(row) = found.rows.into_iter().next() {
-                break row;
+            if !found.rows.is_empty() {
+                break found.rows;
             }
         };
-        let descriptor = RangeDescriptor::decode(row.value)
-            .map_err(|e| lookup_error(&format!("bad entry: {e}")))?;
-        self.cache.insert(descriptor);
+        for row in rows {
+            let descriptor = RangeDescriptor::decode(row.value)
+                .map_err(|e| lookup_error(&format!("bad entry: {e}")))?;
+            self.cache.insert(descriptor);
+        }
         Ok(())
+    }
+
+    async fn scan_meta(&self, scan: ScanRequest) -> Result<BatchResponse, SendError> {
+        let requests = vec![Request { kind: Some(request::Kind::Scan(scan)) }];
+        if !self.is_cut_off_from_meta() {
+            return self.send(BatchRequest { header: None, requests }).await;
+        }
+        let read_at = |at: Timestamp| {
+            let header = BatchHeader {
+                read_timestamp: Some(at.into()),
+                routing: Routing::Nearest.into(),
+                ..BatchHeader::default()
+            };
+            BatchRequest { header: Some(header), requests: requests.clone() }
+        };
+        // Without a timestamp, the replica reports the newest that it can serve.
+        let mut negotiation = read_at(Timestamp::ZERO);
+        negotiation.header.get_or_insert_default().min_read_timestamp =
+            Some(Timestamp::ZERO.next().into());
+        match self.send(negotiation).await {
+            Err(SendError::NotResolved { resolved }) => self.send(read_at(resolved)).await,
+            outcome => outcome,
+        }
     }
 }
 

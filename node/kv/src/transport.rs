@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crdb_keys::NodeId;
-use crdb_proto::kv::{BatchRequest, BatchResponse};
+use crdb_proto::kv::{BatchRequest, BatchResponse, RangeDescriptor};
 use futures::future::BoxFuture;
 
 /// The reason why a node returned no response to a batch.
@@ -100,6 +100,37 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Evaluates a read on the local store with [`crate::try_serve`], or declines with `None`.
     fn try_serve_locally(&self, _batch: &mut BatchRequest) -> Option<BatchResponse> {
+        None
+    }
+
+    /// Returns the descriptor of the local replica that holds `key`, if there is one.
+    fn local_descriptor(&self, _key: &[u8]) -> Option<RangeDescriptor> {
+        None
+    }
+
+    /// See [`Sender::has_global_reads`](crate::Sender::has_global_reads).
+    fn has_global_reads(&self, _key: &[u8]) -> bool {
+        false
+    }
+
+    /// Returns the keys of its table that share the zone configuration of `key`, if that confines it.
+    fn confined_span(&self, _key: &[u8]) -> Option<crdb_keys::Span> {
+        None
+    }
+
+    /// See [`Sender::may_store_at`](crate::Sender::may_store_at).
+    fn may_store_at(&self, _place: &[u8], _key: &[u8]) -> bool {
+        true
+    }
+
+    /// Whether `node` is in another region than the local node.
+    fn is_in_other_region(&self, _node: NodeId) -> bool {
+        false
+    }
+
+    /// Returns the region of `node` if none of its nodes answers, and requests for it are to fail
+    /// at once.
+    fn unreachable_region(&self, _node: NodeId) -> Option<String> {
         None
     }
 

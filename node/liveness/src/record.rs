@@ -1,6 +1,7 @@
 //! The liveness record and its encoding.
 
 use std::fmt;
+use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::{NodeId, Timestamp};
@@ -57,6 +58,8 @@ pub struct LivenessRecord {
     /// Whether a recovery from a loss of quorum decommissioned the node. It may still have
     /// replicas, so it must not be contacted at all.
     pub fenced: bool,
+    /// The time after `expiration` for which the node may go on serving, if its region is cut off.
+    pub isolation: Duration,
 }
 
 /// The error for a stored record that cannot be decoded.
@@ -108,9 +111,18 @@ struct Wire {
     /// Written from `Version::BACKUPS` on.
     #[prost(bool, tag = "13")]
     fenced: bool,
+    /// Written from `Version::V0_2` on.
+    #[prost(uint64, tag = "14")]
+    isolation_nanos: u64,
 }
 
 impl LivenessRecord {
+    /// Returns the time until which the node may run statements without renewing the record.
+    #[must_use]
+    pub fn serves_until(&self) -> Timestamp {
+        self.expiration.add_nanos(crdb_keys::nanos(self.isolation))
+    }
+
     /// Encodes the record for storage.
     #[must_use]
     pub fn encode(&self) -> Bytes {
@@ -132,6 +144,7 @@ impl LivenessRecord {
             incarnation: self.incarnation,
             revision: self.revision,
             fenced: self.fenced,
+            isolation_nanos: crdb_keys::nanos(self.isolation),
         };
         let mut bytes = Vec::with_capacity(1 + wire.encoded_len());
         bytes.push(FORMAT);
@@ -166,6 +179,7 @@ impl LivenessRecord {
             incarnation: wire.incarnation,
             revision: wire.revision,
             fenced: wire.fenced,
+            isolation: Duration::from_nanos(wire.isolation_nanos),
         })
     }
 }
@@ -207,6 +221,7 @@ mod tests {
                 incarnation: u64::MAX,
                 revision: 12,
                 fenced: true,
+                isolation: Duration::from_secs(600),
             };
             assert_eq!(LivenessRecord::decode(&record.encode()), Ok(record));
         }

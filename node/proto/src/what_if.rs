@@ -32,10 +32,18 @@ impl WhatIfResponse {
         rows.collect()
     }
 
-    /// Returns the caveats of the summary, as sentences.
+    /// Returns the effect on each database with a survival goal, and the caveats of the summary, as
+    /// sentences.
     #[must_use]
     pub fn notes(&self) -> Vec<String> {
-        let mut notes = Vec::new();
+        let mut notes = Vec::from_iter(self.databases.iter().map(|it| {
+            let RangeImpact { ranges, unavailable, .. } = it.impact.unwrap_or_default();
+            let effect = match unavailable {
+                0 => "would stay available".to_owned(),
+                _ => format!("would lose {unavailable} of the {ranges} ranges that it needs"),
+            };
+            format!("Database {:?}, with {} survival, {effect}.", it.name, it.survival_goal)
+        }));
         if !self.down_nodes.is_empty() {
             notes.push(format!("Down already, and counted: {}.", node_list(&self.down_nodes)));
         }

@@ -203,11 +203,15 @@ pub enum PlantedBug {
     ThawsOnTimeout,
     /// The replica of a merged range is destroyed before its store has applied the merge.
     DestroysFrozenEarly,
+    /// A leaseholder commits a write in the future without waiting for its clock.
+    SkipsCommitWait,
+    /// A follower serves a current read although its uncertainty interval is not closed.
+    FollowerIgnoresUncertainty,
 }
 
 impl PlantedBug {
     /// Every bug that can be planted.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 34] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
@@ -240,6 +244,8 @@ impl PlantedBug {
         Self::ServesWhileFrozen,
         Self::ThawsOnTimeout,
         Self::DestroysFrozenEarly,
+        Self::SkipsCommitWait,
+        Self::FollowerIgnoresUncertainty,
     ];
 }
 
@@ -278,6 +284,8 @@ impl fmt::Display for PlantedBug {
             Self::ServesWhileFrozen => "serves-while-frozen",
             Self::ThawsOnTimeout => "thaws-on-timeout",
             Self::DestroysFrozenEarly => "destroys-frozen-early",
+            Self::SkipsCommitWait => "skips-commit-wait",
+            Self::FollowerIgnoresUncertainty => "follower-ignores-uncertainty",
         })
     }
 }

@@ -13,9 +13,10 @@
 //!    below its start, and it raises the bound before it proposes a write.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::Waker;
+use std::time::Duration;
 
 use crdb_allocator::WaitReason;
 use crdb_concurrency::{Latches, Locks, TimestampCache, TxnWaits, WriteTracker};
@@ -56,6 +57,8 @@ pub(crate) struct RoleView {
 pub(crate) struct ReplicaHandle {
     pub(crate) range_id: RangeId,
     descriptor: RwLock<Arc<RangeDescriptor>>,
+    /// The lead in `descriptor`, which every evaluation needs.
+    lead_millis: AtomicU32,
     pub(crate) lease: LeaseCell,
     /// The last valid lease, kept for the planted bug that goes on serving under it.
     #[cfg(feature = "planted-bugs")]
@@ -98,6 +101,7 @@ impl ReplicaHandle {
         let limits = &config.concurrency;
         Self {
             range_id,
+            lead_millis: AtomicU32::new(descriptor.closed_lead_millis),
             descriptor: RwLock::new(Arc::new(descriptor)),
             lease: LeaseCell::default(),
             #[cfg(feature = "planted-bugs")]
@@ -130,12 +134,18 @@ impl ReplicaHandle {
 
     pub(crate) fn set_descriptor(&self, descriptor: RangeDescriptor) {
         let new_end = descriptor.end_key.clone();
+        self.lead_millis.store(descriptor.closed_lead_millis, Ordering::Release);
         let before = std::mem::replace(&mut *self.descriptor.write(), Arc::new(descriptor));
         if new_end < before.end_key {
             // The range has split. Waiters on the keys it lost are woken and redirected to the new
             // range.
             self.locks.clear(Some(&Span::new(new_end, before.end_key.clone())));
         }
+    }
+
+    /// Returns the lead that the descriptor records; see [`crate::global_reads`].
+    pub(crate) fn lead(&self) -> Duration {
+        Duration::from_millis(self.lead_millis.load(Ordering::Acquire).into())
     }
 
     pub(crate) fn role(&self) -> RoleView {

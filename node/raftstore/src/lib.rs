@@ -50,6 +50,7 @@ mod evaluate;
 mod fence;
 mod follower;
 mod gc;
+mod global_reads;
 mod guards;
 mod handle;
 mod handover;

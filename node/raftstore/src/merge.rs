@@ -119,6 +119,7 @@ pub(crate) fn merged_descriptor(
         generation: left.generation.max(right.generation) + 1,
         end_key: right.end_key.clone(),
         end_generation: right.end_generation.max(1),
+        closed_lead_millis: left.closed_lead_millis.max(right.closed_lead_millis),
         ..left.clone()
     }
 }

@@ -182,6 +182,7 @@ fn first_descriptor(
         }],
         generation: 1,
         sticky_until: None,
+        closed_lead_millis: 0,
         end_generation: 0,
         next_replica_id: 2,
     }

@@ -10,6 +10,9 @@ use std::time::Duration;
 use crdb_keys::nanos;
 use crdb_settings::{ActiveVersion, Version};
 
+/// The time that a closed timestamp may take to reach a follower: a tick, and 100 ms on the link.
+const PROPAGATION_ALLOWANCE: Duration = Duration::from_millis(200);
+
 /// Settings that change while a store runs.
 #[derive(Debug)]
 pub struct StoreSettings {
@@ -17,6 +20,8 @@ pub struct StoreSettings {
     closed_target: AtomicU64,
     side_transport_interval: AtomicU64,
     follower_reads: AtomicBool,
+    /// The lead of ranges with global reads, or 0 for the default.
+    global_reads_lead: AtomicU64,
 }
 
 impl Default for StoreSettings {
@@ -34,6 +39,7 @@ impl StoreSettings {
             closed_target: AtomicU64::new(nanos(Duration::from_secs(3))),
             side_transport_interval: AtomicU64::new(nanos(Duration::from_millis(200))),
             follower_reads: AtomicBool::new(true),
+            global_reads_lead: AtomicU64::new(0),
         }
     }
 
@@ -64,6 +70,20 @@ impl StoreSettings {
     /// See [`Self::side_transport_interval`].
     pub fn set_side_transport_interval(&self, interval: Duration) {
         self.side_transport_interval.store(nanos(interval), Relaxed);
+    }
+
+    /// Returns how far the closed timestamp of a range with global reads leads the current time.
+    #[must_use]
+    pub fn global_reads_lead(&self, max_offset: Duration) -> Duration {
+        match self.global_reads_lead.load(Relaxed) {
+            0 => max_offset + PROPAGATION_ALLOWANCE,
+            lead => Duration::from_nanos(lead),
+        }
+    }
+
+    /// Overrides [`Self::global_reads_lead`]. Zero restores the default.
+    pub fn set_global_reads_lead(&self, lead: Duration) {
+        self.global_reads_lead.store(nanos(lead), Relaxed);
     }
 
     /// Whether followers serve reads at or below the closed timestamp.

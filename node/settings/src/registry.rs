@@ -134,6 +134,14 @@ settings! {
         "true",
         "allow (all) replicas to serve consistent historical reads based on closed timestamps",
     );
+    /// The lead of the closed timestamps of ranges with global reads.
+    CLOSED_TIMESTAMP_GLOBAL_LEAD: Duration = public(
+        "kv.closed_timestamp.lead_for_global_reads_override",
+        Kind::Duration { min: Duration::ZERO },
+        "0s",
+        "how far global tables close timestamps ahead, which each write waits for; 0 means the \
+         maximum clock offset plus 200ms",
+    );
     /// The interval at which the closed timestamps of idle ranges are sent.
     CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL: Duration = internal(public(
         "kv.closed_timestamp.side_transport_interval",
@@ -233,6 +241,14 @@ settings! {
         "",
         "lines of TYPE DATABASE USER ADDRESS METHOD that decide how clients of secure nodes log \
          in; empty: everybody with a certificate or a password",
+    );
+    /// The time for which a region that is cut off serves its own rows.
+    ISOLATED_REGION_MAX_DURATION: Duration = public(
+        "server.isolated_region.max_duration",
+        Kind::Duration { min: Duration::ZERO },
+        "0s",
+        "how long a region that is cut off keeps serving its own rows; a REVOKE cannot reach it \
+         meanwhile",
     );
     /// The addresses from which PROXY protocol headers are accepted.
     PROXY_TRUSTED_CIDRS: Networks = public(

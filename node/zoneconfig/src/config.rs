@@ -273,6 +273,7 @@ impl ZoneConfig {
             range_min_bytes: bytes(self.range_min_bytes).unwrap_or(default.range_min_bytes),
             range_max_bytes: bytes(self.range_max_bytes).unwrap_or(default.range_max_bytes),
             gc_ttl: seconds.unwrap_or(default.gc_ttl),
+            global_reads: self.global_reads == Some(true),
         }
     }
 }

@@ -119,12 +119,13 @@ impl ZoneConfig {
         ensure(ttl >= 1, || format!("GC.TTLSeconds {ttl} less than minimum allowed 1"))
     }
 
-    /// Checks that the stores support every feature of an effective configuration.
-    pub(crate) fn check_supported(&self) -> Result<(), ZoneError> {
-        if self.global_reads == Some(true) {
-            return Err(ZoneError::Unsupported("with global_reads"));
-        }
-        Ok(())
+    /// Whether it sets a field that decides where replicas and leases are.
+    #[must_use]
+    pub fn sets_placement(&self) -> bool {
+        let lists = [&self.constraints, &self.voter_constraints, &self.lease_preferences];
+        lists.into_iter().any(Option::is_some)
+            || self.num_replicas.or(self.num_voters).is_some()
+            || self.global_reads.is_some()
     }
 
     /// Whether an effective configuration needs more than older cluster versions support, which is

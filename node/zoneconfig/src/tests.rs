@@ -156,7 +156,7 @@ fn invalid_configurations_are_rejected_with_a_reason() {
         the number of replicas specified in voter_constraints (2) cannot be greater than the number of voters configured for the zone (1)
         incompatible zone constraints: "-region=eu" and "+region=eu"
         unsupported: with constraints on attributes of nodes
-        unsupported: with global_reads
+        Store(ZoneConfig { range_min_bytes: None, range_max_bytes: None, gc_ttl_seconds: None, global_reads: Some(true), num_replicas: None, num_voters: None, constraints: None, voter_constraints: None, lease_preferences: None, owner: None })
     "#]].assert_eq(&out);
     let yaml = ["num_replicas:", "gc: {ttlseconds: x}", "gc: {ttl: 1}", "- 1", "a: [", "x: 1"];
     let mut out = String::new();

@@ -2,6 +2,7 @@
 //! stores.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crdb_allocator::{SpanConfig, SpanConfigs};
 use crdb_keys::Span;
@@ -100,13 +101,17 @@ pub enum ChangeOutcome {
     Remove,
 }
 
-/// The stored configurations, by the id of their object.
+/// The configurations of a cluster, by the id of their object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ZoneConfigs(BTreeMap<u64, ZoneConfig>);
+pub struct ZoneConfigs {
+    stored: BTreeMap<u64, ZoneConfig>,
+    /// The fields that follow from the regions of databases, and override the stored ones.
+    derived: BTreeMap<u64, Arc<ZoneConfig>>,
+}
 
 impl FromIterator<(u64, ZoneConfig)> for ZoneConfigs {
     fn from_iter<T: IntoIterator<Item = (u64, ZoneConfig)>>(stored: T) -> Self {
-        Self(stored.into_iter().collect())
+        Self { stored: stored.into_iter().collect(), derived: BTreeMap::new() }
     }
 }
 
@@ -115,7 +120,14 @@ impl ZoneConfigs {
     /// built-in zone includes its defaults.
     #[must_use]
     pub fn own(&self, id: u64) -> Option<ZoneConfig> {
-        match (self.0.get(&id), built_in(id)) {
+        if let Some(derived) = self.derived.get(&id) {
+            let stored = self.stored.get(&id).cloned().unwrap_or_default();
+            return Some(ZoneConfig {
+                owner: stored.owner.clone(),
+                ..derived.inherit_from(&stored)
+            });
+        }
+        match (self.stored.get(&id), built_in(id)) {
             (Some(stored), Some(first)) => Some(stored.inherit_from(&first)),
             (stored, first) => stored.cloned().or(first),
         }
@@ -124,18 +136,35 @@ impl ZoneConfigs {
     /// Whether a record is stored for an object.
     #[must_use]
     pub fn is_stored(&self, id: u64) -> bool {
-        self.0.contains_key(&id)
+        self.stored.contains_key(&id)
     }
 
-    /// Whether an object has a configuration of its own, stored or built in.
+    /// Whether an object has a configuration of its own, stored, derived or built in.
     #[must_use]
     pub fn is_configured(&self, id: u64) -> bool {
-        self.is_stored(id) || built_in(id).is_some()
+        self.is_stored(id) || self.is_derived(id) || built_in(id).is_some()
+    }
+
+    /// Whether the regions of its database determine fields of an object.
+    #[must_use]
+    pub fn is_derived(&self, id: u64) -> bool {
+        self.derived.contains_key(&id)
+    }
+
+    /// Returns the record that is stored for an object.
+    #[must_use]
+    pub fn record(&self, id: u64) -> Option<&ZoneConfig> {
+        self.stored.get(&id)
+    }
+
+    /// Replaces the derived configurations.
+    pub fn set_derived(&mut self, derived: BTreeMap<u64, Arc<ZoneConfig>>) {
+        self.derived = derived;
     }
 
     /// The stored records.
     pub fn stored(&self) -> impl Iterator<Item = (u64, &ZoneConfig)> {
-        self.0.iter().map(|(id, config)| (*id, config))
+        self.stored.iter().map(|(id, config)| (*id, config))
     }
 
     /// Returns the effective configuration of an object, including inherited fields.
@@ -166,7 +195,7 @@ impl ZoneConfigs {
         change: &ZoneChange,
         rules: &Rules,
     ) -> Result<ChangeOutcome, ZoneError> {
-        let (id, stored) = (path.id(), self.0.get(&path.id()));
+        let (id, stored) = (path.id(), self.record(path.id()));
         let mut next = stored.cloned().unwrap_or_default();
         match change {
             ZoneChange::Discard if id == NamedZone::Default.id() => {
@@ -210,7 +239,6 @@ impl ZoneConfigs {
         own.check_own()?;
         let effective = own.inherit_from(&self.inherited(path.parents()));
         effective.check(rules)?;
-        effective.check_supported()?;
         next.check_matches(&stored.cloned().unwrap_or_default(), rules)?;
         Ok(ChangeOutcome::Store(next))
     }
@@ -254,7 +282,9 @@ impl ZoneConfigs {
     /// Compiles the configuration of an object for the stores.
     #[must_use]
     pub fn compiled(&self, path: &ZonePath) -> SpanConfig {
-        let asked_for = |id: u64| self.0.get(&id).is_some_and(|own| own.num_replicas.is_some());
+        let asked_for = |id: u64| {
+            self.is_derived(id) || self.record(id).is_some_and(|own| own.num_replicas.is_some())
+        };
         // The replica count comes from the nearest zone that sets it explicitly or is built in.
         let source = path.0.iter().copied().find(|id| asked_for(*id) || built_in(*id).is_some());
         let unasked = source.filter(|id| !asked_for(*id));

@@ -126,6 +126,9 @@ pub async fn drive<E: Engine>(
                             return Poll::Pending;
                         }
                     }
+                    Progress::WaitClock(left) => {
+                        return Poll::Ready(DriveStep::Pause(host.sleep(left)));
+                    }
                     Progress::WaitLock(wait) => {
                         waits.waiting.get_or_insert_with(|| WaitGuard::begin(host));
                         let timer = waits.deadline(evaluation.lock_deadline());

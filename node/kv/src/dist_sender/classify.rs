@@ -115,6 +115,7 @@ impl DistSender {
                 | Kind::TooLarge(_)
                 | Kind::CatalogOutdated(_)
                 | Kind::ReadBelowThreshold(_)
+                | Kind::NotResolved(_)
                 | Kind::ReadConflict(_)
                 | Kind::ConditionFailed(_)
                 | Kind::DeadlineExceeded(_)

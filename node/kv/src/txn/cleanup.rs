@@ -31,6 +31,7 @@ use futures::future::{BoxFuture, join};
 use prost::Message as _;
 
 use super::client::TxnClient;
+use super::confinement::mask_spans;
 use super::coordinator::{Txn, TxnState};
 use super::error::TxnError;
 use super::footprint::Footprint;
@@ -250,7 +251,11 @@ impl Cleanup {
         let end = EndTxnRequest {
             action: action.into(),
             in_flight: Vec::new(),
-            intents: self.footprint.intent_spans(self.client.limits()),
+            intents: mask_spans(
+                &**self.client.sender(),
+                &self.meta.anchor,
+                self.footprint.intent_spans(self.client.limits()),
+            ),
             can_raise_timestamp: false,
         };
         let header = BatchHeader { txn: Some(txn), ..BatchHeader::default() };

@@ -14,6 +14,7 @@ use prost::Message as _;
 
 use super::buffer::IntentBatch;
 use super::committer::{CommitEvent, CommitStep, Committer};
+use super::confinement::mask_spans;
 use super::coordinator::{CommitGuard, Txn, TxnState, after};
 use super::error::{RetryCause, TxnError, aborted};
 use super::footprint::in_flight_writes;
@@ -84,8 +85,7 @@ impl Txn {
                     if last {
                         self.buffer.drop_sent(sequence);
                     }
-                    let at = response.write_timestamp.map(Timestamp::from).unwrap_or_default();
-                    self.raise_write_timestamp(at);
+                    self.record_intent_timestamp(&response);
                 }
                 Err(SendError::Ambiguous { message }) => {
                     // The intent may or may not exist, so the transaction cannot commit.
@@ -129,6 +129,20 @@ impl Txn {
             },
             Err(unknown) => unknown.into(),
         }
+    }
+
+    /// Returns the spans of the intents, as the transaction's record may list them.
+    fn recorded_spans(&self) -> Vec<crdb_proto::kv::Span> {
+        let spans = self.footprint.intent_spans(self.client.limits());
+        mask_spans(&**self.client.sender(), &self.meta.anchor, spans)
+    }
+
+    /// Whether the record must not list some buffered key.
+    fn has_foreign_writes(&self) -> bool {
+        let anchor =
+            Some(&self.meta.anchor).filter(|it| !it.is_empty()).or(self.buffer.first_key());
+        let is_foreign = |key| anchor.is_some_and(|it| !self.client.sender().may_store_at(it, key));
+        self.buffer.keys().any(|key| is_foreign(key))
     }
 
     /// Adds the buffered keys to the footprint before their intents are sent.
@@ -289,6 +303,7 @@ impl Txn {
         if self.must_flush_first() {
             self.flush_for_commit().await?;
         }
+        self.wait_for_intents().await;
         // Wait for an expired deadline to be extended before starting.
         self.may_act_at(self.client.clock().now()).await;
         let (mut committer, mut step) = self.start_committer();
@@ -314,6 +329,13 @@ impl Txn {
                         policy = WaitPolicy::WaitBlock;
                         continue;
                     }
+                    // The range has global reads, and would push every further attempt too.
+                    CommitEvent::Failed(SendError::TxnRetry { needed })
+                        if self.is_ahead(needed) =>
+                    {
+                        let message = format!("the range writes at {needed}, in the future");
+                        CommitEvent::Failed(SendError::CrossRange { message })
+                    }
                     CommitEvent::Failed(SendError::Ambiguous { .. })
                         if self.client.has(PlantedTxnBug::RetryAmbiguous) =>
                     {
@@ -329,10 +351,10 @@ impl Txn {
                 // longer than the closed timestamp lag. Intents that are already written are not
                 // pushed.
                 CommitStep::Stage
-                    if !self.buffer.is_empty()
-                        && (pushed >= 2 || self.is_too_large() || self.overwrites_intents()) =>
+                    if !self.buffer.is_empty() && (pushed >= 2 || self.must_stage_alone()) =>
                 {
                     self.flush_for_commit().await?;
+                    self.wait_for_intents().await;
                     CommitEvent::Flushed(self.write_timestamp())
                 }
                 CommitStep::Stage => match self.send_stage().await {
@@ -357,28 +379,44 @@ impl Txn {
             if matches!(event, CommitEvent::Committed(_) | CommitEvent::Staged { .. }) {
                 rounds += 1;
             }
-            pushed +=
-                u32::from(step == CommitStep::Stage && matches!(event, CommitEvent::Failed(_)));
+            pushed += self.count_pushes(&step, &event);
             self.wait_for_deadline(&event).await;
             committer.update_clock(self.client.clock().now(), self.deadline());
             step = committer.next(event);
         }
     }
 
+    /// Counts the pushes of a STAGING record in `event`. One into the future counts twice, because a
+    /// range with global reads would push every further attempt too.
+    fn count_pushes(&self, step: &CommitStep, event: &CommitEvent) -> u32 {
+        let is_pushed = *step == CommitStep::Stage && matches!(event, CommitEvent::Failed(_));
+        let is_ahead = event.next_timestamp().is_some_and(|at| self.is_ahead(at));
+        u32::from(is_pushed) + u32::from(is_pushed && is_ahead)
+    }
+
     /// Whether to write intents before the commit starts. A one-phase commit would be too large, or
-    /// would validate so much that it holds a thread and its latches for too long.
+    /// would validate so much that it holds a thread and its latches for too long, or would hold
+    /// back the closed timestamp of a range with global reads.
     fn must_flush_first(&self) -> bool {
         let max = self.client.limits().one_phase_bytes;
         let read_much = self.refresher.bytes() > max as u64 && !self.footprint.has_intents();
-        read_much || (self.buffer.bytes() > max && self.buffer.len() > 1)
+        read_much
+            || (self.buffer.bytes() > max && self.buffer.len() > 1)
+            || self.has_global_writes()
     }
 
-    /// If the commit must continue at a later timestamp after `event`, waits for the deadline to
-    /// cover it.
+    /// If the commit must continue at a later timestamp after `event`, waits for the clock and the
+    /// deadline to cover it.
     async fn wait_for_deadline(&self, event: &CommitEvent) {
         if let Some(at) = event.next_timestamp() {
+            self.commit_wait(at).await;
             self.may_act_at(at).await;
         }
+    }
+
+    /// Whether the buffered writes must be flushed before the STAGING record is sent.
+    fn must_stage_alone(&self) -> bool {
+        self.is_too_large() || self.overwrites_intents() || self.has_foreign_writes()
     }
 
     /// Whether the writes are too large to send with the STAGING record: it would list too many
@@ -469,7 +507,7 @@ impl Txn {
         // extension first.
         self.may_act_at(self.client.clock().now()).await;
         // Intents that were written earlier are not in flight.
-        let proven = self.footprint.intent_spans(self.client.limits());
+        let proven = self.recorded_spans();
         self.prepare_intents(self.sequence);
         let mut requests = self.buffer.requests();
         let stage = EndTxnRequest {
@@ -493,7 +531,7 @@ impl Txn {
         let commit = EndTxnRequest {
             action: EndTxnAction::EndCommit.into(),
             in_flight: Vec::new(),
-            intents: self.footprint.intent_spans(self.client.limits()),
+            intents: self.recorded_spans(),
             can_raise_timestamp: false,
         };
         let requests = vec![Request { kind: Some(request::Kind::EndTxn(commit)) }];

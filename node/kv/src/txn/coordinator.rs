@@ -19,7 +19,7 @@ use super::error::{RetryCause, TxnError};
 use super::footprint::Footprint;
 use super::metrics::add;
 use super::open_reads::OpenRead;
-use super::options::{SavepointId, TxnOptions};
+use super::options::{SavepointId, StalenessBound, TxnOptions};
 use super::prefetch::Prefetch;
 use super::refresh::Refresher;
 use super::releases::PendingReleases;
@@ -52,6 +52,12 @@ pub struct Txn {
     pub(super) uncertainty_limit: Option<Timestamp>,
     /// The gateway's clock reading when the uncertainty limit was set.
     pub(super) observed: Timestamp,
+    /// The highest timestamp of an intent, if it was in the future when it was written.
+    pub(super) future_intent: Option<Timestamp>,
+    /// The bound of a bounded-staleness read, while it may still start over.
+    pub(super) staleness_bound: Option<StalenessBound>,
+    /// The value of [`Txn::resolved_timestamp`].
+    resolved: Option<Timestamp>,
     deadline: Option<Timestamp>,
     /// The lock timeout for writes, or zero for none.
     lock_timeout: Duration,
@@ -130,6 +136,9 @@ impl Txn {
             number,
             uncertainty_limit,
             observed: now,
+            future_intent: None,
+            staleness_bound: None,
+            resolved: None,
             deadline: None,
             lock_timeout: Duration::ZERO,
             deadlines: TxnDeadlines::default(),
@@ -187,6 +196,18 @@ impl Txn {
     #[must_use]
     pub fn has_intents(&self) -> bool {
         self.footprint.has_intents()
+    }
+
+    /// Lets the reads of a historical transaction fail with [`TxnError::NotResolved`] instead of
+    /// waiting or going to the leaseholder. `None` ends that.
+    pub fn set_staleness_bound(&mut self, bound: Option<StalenessBound>) {
+        self.staleness_bound = bound;
+    }
+
+    /// Returns the timestamp at which to repeat the transaction after [`TxnError::NotResolved`].
+    #[must_use]
+    pub fn resolved_timestamp(&self) -> Option<Timestamp> {
+        self.resolved
     }
 
     /// Sets a fixed deadline, after which the transaction can neither read nor commit.
@@ -282,6 +303,9 @@ impl Txn {
     /// Records an error that is about to be returned to the caller.
     pub(super) fn record_error(&mut self, error: &TxnError) {
         self.client.metrics().record_failure(error);
+        if let TxnError::NotResolved { resolved } = error {
+            self.resolved = Some(*resolved);
+        }
         // The pusher left an ABORTED record, which the cleanup must remove.
         self.recorded |= matches!(error, TxnError::Retry { cause: RetryCause::Aborted(_) });
     }
@@ -293,7 +317,9 @@ impl Txn {
             return;
         }
         self.prefetches.clear();
-        self.meta.anchor = detach(&key);
+        // Intents in other regions name the anchor.
+        let confined = self.client.sender().confined_span(&key);
+        self.meta.anchor = detach(&confined.map_or(key, |it| it.start));
         let mut since = self.meta.min_timestamp.map(Timestamp::from).unwrap_or_default();
         let now = self.client.clock().now();
         if after(since, KNOWN_SINCE_AFTER) < now {

@@ -49,6 +49,13 @@ pub enum TxnError {
         /// The reason for the restart.
         cause: RetryCause,
     },
+    /// A bounded-staleness read has to run again at an older timestamp; see
+    /// [`Txn::resolved_timestamp`](super::Txn::resolved_timestamp).
+    #[error("the nearest replica can serve the keys only up to {resolved}")]
+    NotResolved {
+        /// The newest timestamp that the replica can serve.
+        resolved: Timestamp,
+    },
     /// A key that was inserted exists (SQLSTATE 23505).
     #[error("a key that was inserted exists already")]
     Duplicate {
@@ -179,6 +186,7 @@ impl From<SendError> for TxnError {
             SendError::TooLarge { key, bytes, limit } => {
                 Self::TooLarge { key: key.into(), bytes, limit }
             }
+            SendError::NotResolved { resolved } => Self::NotResolved { resolved },
             SendError::OverBudget { largest } => Self::OverBudget { largest },
             SendError::CrossRange { message } | SendError::Invalid { message } => {
                 Self::Invalid { message }

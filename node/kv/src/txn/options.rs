@@ -29,6 +29,16 @@ pub struct AsOf {
     pub nearest: bool,
 }
 
+/// The oldest timestamp that a bounded-staleness read accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StalenessBound {
+    /// The timestamp.
+    pub oldest: Timestamp,
+    /// Whether the read fails, instead of going to the leaseholder, if the nearest replica cannot
+    /// serve that.
+    pub nearest_only: bool,
+}
+
 /// The lock handling and the byte budget of one call of [`super::Txn::read`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReadOptions {

@@ -290,7 +290,11 @@ impl Txn {
             self.uncertainty_limit.filter(|_| self.unread || !self.repeats_earlier_reads(requests))
         };
         let historical = self.options.as_of;
-        let nearest = historical.is_some_and(|as_of| as_of.nearest);
+        let routing = match historical {
+            Some(as_of) if as_of.nearest => Routing::Nearest,
+            Some(_) => Routing::Leaseholder,
+            None => self.routing_of(requests),
+        };
         BatchHeader {
             read_timestamp: self.read_timestamp.map(Into::into),
             deadline: self.deadline().map(Into::into),
@@ -299,7 +303,9 @@ impl Txn {
             observed: historical.is_none().then(|| self.observed.into()),
             can_forward_read_timestamp: historical.is_none() && self.unread,
             wait_policy: options.wait_policy.into(),
-            routing: if nearest { Routing::Nearest } else { Routing::Leaseholder }.into(),
+            routing: routing.into(),
+            min_read_timestamp: self.staleness_bound.map(|bound| bound.oldest.into()),
+            nearest_only: self.staleness_bound.is_some_and(|bound| bound.nearest_only),
             lock_timeout_ms: millis(options.lock_timeout),
             budget_bytes: options.budget_bytes,
             catalog_version: if historical.is_some() { 0 } else { self.catalog.newest() },
@@ -423,6 +429,7 @@ impl Txn {
             read_timestamp: Some(timestamp.into()),
             deadline: self.deadline().map(Into::into),
             txn: Some(self.meta.clone()),
+            routing: self.routing_of(&requests).into(),
             ..BatchHeader::default()
         };
         let batch = BatchRequest { header: Some(header), requests };

@@ -38,6 +38,13 @@ impl WriteMode {
     }
 }
 
+/// Whether `batch` writes rows, and commits its transaction at whatever timestamp they get.
+pub(super) fn commits_where_written(batch: &BatchRequest) -> bool {
+    let raises =
+        |it: &Request| matches!(&it.kind, Some(Kind::EndTxn(end)) if end.can_raise_timestamp);
+    batch.has(Effect::WritesRows) && batch.requests.iter().any(raises)
+}
+
 /// Whether `batch` reads for a backup.
 pub(super) fn is_export(batch: &BatchRequest) -> bool {
     matches!(batch.requests.as_slice(), [Request { kind: Some(Kind::Export(_)) }])

@@ -2,6 +2,7 @@
 
 use std::task::Waker;
 
+use crdb_keys::nanos;
 use crdb_proto::kv::error::Kind as ErrorKind;
 use crdb_proto::kv::{self, BatchResponse};
 use crdb_storage::Engine;
@@ -39,7 +40,7 @@ impl<E: Engine> Evaluation<E> {
         // or, without a handover, treats everything up to the start as read.
         let write_ok = match self.versions {
             _ if !self.writes => true,
-            WriteMode::AtLeast(_) => chosen.write < serving.bound,
+            WriteMode::AtLeast(_) => chosen.write < serving.bound.add_nanos(nanos(self.lead())),
             WriteMode::Nothing | WriteMode::Present => serving.covers(now, chosen.write),
         };
         now < serving.expires && chosen.read < serving.bound && read_ok && write_ok
@@ -57,6 +58,25 @@ impl<E: Engine> Evaluation<E> {
         })
     }
 
+    fn follower_read(&self, replica: &ReplicaHandle) -> Option<BatchResponse> {
+        let (read, answer) = follower::read(&self.store, replica, &self.request)?;
+        Some(match answer {
+            Ok(responses) => {
+                self.success(&ChosenTimestamps::follower_read_timestamps(read), responses)
+            }
+            Err(error) => BatchResponse { error: Some(*error), ..self.empty_response() },
+        })
+    }
+
+    /// Serves a bounded-staleness read at the leaseholder as a follower would, so that it waits for
+    /// no intent while an older timestamp will do.
+    pub(super) fn read_without_waiting(&self, replica: &ReplicaHandle) -> Option<BatchResponse> {
+        let bound = self.header()?.min_read_timestamp?;
+        // The leaseholder is the nearest replica, and can also serve what is not closed.
+        let is_closed = replica.closed_timestamps.closed() >= bound.into();
+        is_closed.then(|| self.follower_read(replica)).flatten()
+    }
+
     /// Handles a request at a replica without a valid lease: serves a follower read if possible,
     /// waits if the replica is the leader, and otherwise redirects the caller.
     pub(super) fn handle_missing_lease(
@@ -65,13 +85,8 @@ impl<E: Engine> Evaluation<E> {
         now: Mono,
         waker: &Waker,
     ) -> Progress {
-        if let Some((read, answer)) = follower::read(&self.store, replica, &self.request) {
-            return done(match answer {
-                Ok(responses) => {
-                    self.success(&ChosenTimestamps::follower_read_timestamps(read), responses)
-                }
-                Err(error) => BatchResponse { error: Some(*error), ..self.empty_response() },
-            });
+        if let Some(response) = self.follower_read(replica) {
+            return done(response);
         }
         let role = replica.role();
         if role.leader == 0 || role.is_leader {

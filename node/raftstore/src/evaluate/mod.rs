@@ -100,6 +100,7 @@ enum EvalStage<E: Engine> {
     Latched(LatchGuard),
     Queued(LockGuard),
     Unlocked(LatchGuard),
+    CommitWait(EvalGuards, ChosenTimestamps),
     Checked(EvalGuards, ChosenTimestamps),
     Snapshotted(EvalGuards, ChosenTimestamps, E::Snapshot),
     Replying(EvalGuards, ChosenTimestamps, PendingReply),
@@ -260,6 +261,7 @@ impl<E: Engine> Evaluation<E> {
             EvalStage::Latched(latch) => self.lock(latch, now, waker),
             EvalStage::Queued(lock_guard) => self.queue(lock_guard, now, waker),
             EvalStage::Unlocked(latch) => self.choose_timestamps(latch, now, waker),
+            EvalStage::CommitWait(guards, chosen) => self.check_lease(guards, chosen, now, waker),
             EvalStage::Checked(guards, chosen) => {
                 let engine = &self.store.shared.engine;
                 let snapshot = match classify::is_export(&self.request) {
@@ -318,6 +320,10 @@ impl<E: Engine> Evaluation<E> {
         if self.serving(&replica).is_none() {
             return self.handle_missing_lease(&replica, now, waker);
         }
+        if let Some(response) = self.read_without_waiting(&replica) {
+            return done(response);
+        }
+        self.cover_future_intents();
         replica.served.fetch_add(1, Ordering::Relaxed);
         let latch = match admin::of(&self.request) {
             Some(request) => Some(admin::latch(request, &replica.latches)),

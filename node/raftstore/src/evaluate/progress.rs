@@ -1,5 +1,7 @@
 //! The results of polling an evaluation, which tell its driver what to do next.
 
+use std::time::Duration;
+
 use crdb_concurrency::LockWait;
 use crdb_keys::Key;
 use crdb_proto::kv::{BatchResponse, TxnMeta};
@@ -39,6 +41,9 @@ pub enum Progress {
     /// The replica is the leader but has no valid lease. The waker is woken when that may have
     /// changed.
     WaitLease,
+    /// The request commits at a timestamp that the clock has not reached. Poll again after this
+    /// time.
+    WaitClock(Duration),
     /// Hand this to the store as [`Input::Propose`](crate::Input::Propose), then poll again.
     Propose(Proposal),
     /// The proposal is being replicated. The waker is woken when it is decided.

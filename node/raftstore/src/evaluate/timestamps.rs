@@ -1,9 +1,10 @@
 //! The choice and validation of a request's read and write timestamps.
 
 use std::task::Waker;
+use std::time::Duration;
 
 use crdb_concurrency::{LatchGuard, ReaderId};
-use crdb_keys::Timestamp;
+use crdb_keys::{Timestamp, nanos};
 use crdb_proto::CheckKnown as _;
 use crdb_proto::kv::error::Kind as ErrorKind;
 use crdb_proto::kv::{self, LockStrength, TxnStatus, request};
@@ -95,18 +96,63 @@ impl<E: Engine> Evaluation<E> {
             None if self.writes => clock.now(),
             None => Timestamp::ZERO,
         };
-        if write.is_some() {
+        if write.is_some() && self.lead().is_zero() {
             clock.forward(write_at);
         }
         let lease_sequence = serving.sequence;
         let chosen = ChosenTimestamps { read, write: write_at, wrote: None, lease_sequence };
-        let guards = EvalGuards { write, latch };
-        if !self.lease_covers(&serving, now, &chosen) {
+        self.check_lease(EvalGuards { write, latch }, chosen, now, waker)
+    }
+
+    /// Checks that the lease covers the timestamps, after any commit wait.
+    pub(super) fn check_lease(
+        &mut self,
+        guards: EvalGuards,
+        chosen: ChosenTimestamps,
+        now: Mono,
+        waker: &Waker,
+    ) -> Progress {
+        let Some(replica) = self.replica.clone() else {
+            return self.start(now, waker);
+        };
+        if let Some(left) = self.commit_wait(chosen.write) {
+            self.stage = EvalStage::CommitWait(guards, chosen);
+            return Progress::WaitClock(left);
+        }
+        if !self.lease_still_covers(&replica, now, &chosen) {
             drop(guards);
             return self.handle_missing_lease(&replica, now, waker);
         }
         self.stage = EvalStage::Checked(guards, chosen);
         Progress::Yield(YieldPoint::AfterLeaseCheck)
+    }
+
+    /// Returns the most by which the range's closed timestamp and intents may lead the clock.
+    pub(super) fn lead(&self) -> Duration {
+        self.replica.as_ref().map_or(Duration::ZERO, |replica| replica.lead())
+    }
+
+    /// Returns the time until the clock passes `write`, if the batch would commit there before.
+    fn commit_wait(&self, write: Timestamp) -> Option<Duration> {
+        if self.lead().is_zero()
+            || !(self.versions == WriteMode::Present
+                || classify::commits_where_written(&self.request))
+            || self.store.shared.config.has(PlantedBug::SkipsCommitWait)
+        {
+            return None;
+        }
+        self.store.shared.clock.time_until(write)
+    }
+
+    /// Gives a read at the current time an uncertainty interval, if the range may have intents in
+    /// the future. Their transaction may have committed by a clock that is ahead of this one.
+    pub(super) fn cover_future_intents(&mut self) {
+        if self.lead().is_zero() || self.writes || self.read_timestamp().is_some() {
+            return;
+        }
+        let clock = &self.store.shared.clock;
+        let limit = clock.now().add_nanos(nanos(clock.max_offset()));
+        self.request.header.get_or_insert_default().uncertainty_limit.get_or_insert(limit.into());
     }
 
     /// Evaluates the request on `snapshot`. `skipped` gets the holders of the rows that it skips.
@@ -166,11 +212,13 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Returns the timestamp above which versions certainly postdate the reader's start. That is
-    /// known only if this node is also the transaction's gateway; otherwise it is `Timestamp::MAX`.
+    /// known only if this node is also the transaction's gateway, and its clock has passed every
+    /// intent; otherwise it is `Timestamp::MAX`.
     fn certain_above(&self, replica: &ReplicaHandle, chosen: &ChosenTimestamps) -> Timestamp {
         let here = self.store.shared.config.node_id.get();
         let own = self.header().filter(|header| {
             header.gateway_node_id == here
+                && self.lead().is_zero()
                 && header.uncertainty_limit.is_some()
                 && header.txn.as_ref().is_some_and(|txn| txn.gateway_node_id == here)
         });
@@ -191,7 +239,8 @@ impl<E: Engine> Evaluation<E> {
         let read = chosen.read.max(evaluated.read_timestamp);
         let wrote = evaluated.write_timestamp;
         let write = chosen.write.max(wrote.unwrap_or_default());
-        self.store.shared.clock.forward(read.max(write));
+        // With a lead, the clock has passed the write already, or the write is in the future.
+        self.store.shared.clock.forward(if self.lead().is_zero() { read.max(write) } else { read });
         ChosenTimestamps { read, write, wrote, ..chosen }
     }
 

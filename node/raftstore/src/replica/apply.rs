@@ -24,6 +24,7 @@ use crate::command::{Command, Kind};
 use crate::completion::ProposalResult;
 use crate::error::{StoreError, fatal};
 use crate::fence::CatalogFence;
+use crate::global_reads::inherited_floor;
 use crate::handover::{Handover, ReceivedHandover};
 use crate::merge::Merge;
 use crate::output::DescriptorChange;
@@ -289,6 +290,11 @@ impl<E: Engine> Replica<E> {
             let (now, config) = (ctx.now, ctx.config);
             let received = handover.map(|handover| ReceivedHandover { handover, now, config });
             self.handle.begin_lease(lease.sequence, lease.start(), received);
+            let range = self.descriptor.as_ref();
+            if let Some(floor) = range.and_then(|it| inherited_floor(it, lease.start())) {
+                self.handle.writes.forward(floor);
+                self.handle.raise_newest_version(floor);
+            }
         }
     }
 

@@ -1,24 +1,72 @@
 //! Closing timestamps at the leaseholder, and publishing them at every replica.
 
-use crdb_keys::{Timestamp, nanos};
+use std::time::Duration;
+
+use crdb_keys::{Span, Timestamp, nanos};
+use crdb_proto::kv::RangeDescriptor;
 use crdb_proto::peer::ClosedTimestamp;
+use crdb_settings::Version;
 use crdb_storage::Engine;
 
 use super::{Ctx, Replica};
 use crate::closed::SideTransportUpdate;
+use crate::command::Kind;
+use crate::global_reads::{recorded_lead, with_lead};
 use crate::handle::ReplicaHandle;
+
+/// Returns the lead that the span configuration asks for, if all keys of `range` have global reads.
+pub(super) fn wanted_lead<E: Engine>(
+    range: &RangeDescriptor,
+    ctx: &Ctx<'_, E>,
+) -> Option<Duration> {
+    let span = || Span::new(range.start_key.clone(), range.end_key.clone());
+    let is_global = ctx.span_configs.has_global_reads(&range.start_key)
+        && ctx.span_configs.within(&span()).all(|it| it.global_reads)
+        && ctx.config.settings.version().has(Version::V0_2);
+    is_global.then(|| ctx.config.settings.global_reads_lead(ctx.clock.max_offset()))
+}
 
 /// Advances and returns the closed timestamp, if the replica holds a valid lease.
 pub(super) fn close<E: Engine>(replica: &ReplicaHandle, ctx: &Ctx<'_, E>) -> Option<Timestamp> {
     let serving = replica.lease.get().filter(|serving| ctx.now < serving.expires)?;
+    let (range, now) = (replica.descriptor(), ctx.sent.timestamp);
+    if let Some(lead) = wanted_lead(&range, ctx).filter(|_| now < serving.bound) {
+        let lead = nanos(lead.min(recorded_lead(&range)));
+        if lead > 0 {
+            return Some(replica.writes.close(Timestamp::new(now.wall_nanos, 0).add_nanos(lead)));
+        }
+    }
     let behind = nanos(ctx.config.settings.closed_target());
-    let wall_nanos = ctx.sent.timestamp.wall_nanos.checked_sub(behind)?;
+    let wall_nanos = now.wall_nanos.checked_sub(behind)?;
     let target = Timestamp { wall_nanos, logical: 0 };
     // A later lease may write at timestamps that this one does not cover.
     (target < serving.bound).then(|| replica.writes.close(target))
 }
 
 impl<E: Engine> Replica<E> {
+    /// Whether the range has global reads, so that its leader closes a timestamp in every tick.
+    pub(super) fn has_global_reads(&self, ctx: &Ctx<'_, E>) -> bool {
+        self.descriptor.as_ref().is_some_and(|range| wanted_lead(range, ctx).is_some())
+    }
+
+    /// Proposes to record the lead of a range with global reads, if the descriptor lacks it.
+    pub(super) fn record_lead(&mut self, ctx: &mut Ctx<'_, E>) {
+        let Some((range, led)) = self.descriptor.as_ref().zip(self.leadership.as_ref()) else {
+            return;
+        };
+        let Some(next) = wanted_lead(range, ctx).and_then(|lead| with_lead(range, lead)) else {
+            return;
+        };
+        if led.lead_index > self.applied.index || self.changing || self.handle.lease.get().is_none()
+        {
+            return;
+        }
+        let proposed = self.propose_under_lease(ctx, Kind::Describe(next));
+        if let Some((led, index)) = self.leadership.as_mut().zip(proposed) {
+            led.lead_index = index;
+        }
+    }
+
     /// Sends the closed timestamp over the side transport, so that it advances without writes.
     pub(super) fn send_closed_timestamp(&mut self, ctx: &mut Ctx<'_, E>) {
         let Some(led) = self.leadership.as_ref().filter(|led| !led.is_transferring()) else {

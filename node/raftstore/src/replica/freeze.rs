@@ -46,6 +46,8 @@ impl<E: Engine> Replica<E> {
         self.handle.set_serving(None);
         // Earlier leases served below the start of this one, which may be ahead of the clock.
         let at = ctx.clock.now().max(self.applied.lease.start()).max(self.handle.newest_version());
+        // With global reads, so may the closed timestamp.
+        let at = at.max(self.handle.writes.closed());
         let limits = &ctx.config.limits;
         let (locks_max, bytes_max) = (limits.handover_locks_max, limits.handover_bytes_max);
         let freeze = Kind::Freeze(Box::new(Freeze {

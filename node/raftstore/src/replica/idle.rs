@@ -197,6 +197,7 @@ impl<E: Engine> Replica<E> {
             || self.is_log_long(ctx)
             || led.catch_up.sends_snapshots()
             || led.lease_index > self.applied.lease_index
+            || self.has_global_reads(ctx)
             || self.raw.raft.lead_transferee.is_some();
         if busy || !self.is_leader_and_leaseholder() {
             return None;

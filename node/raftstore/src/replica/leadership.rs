@@ -39,6 +39,8 @@ pub(crate) struct Leadership {
     pub(super) counting: Option<RecountState>,
     /// Index of the last freeze proposed.
     pub(super) freeze_index: u64,
+    /// Index of the last command proposed to record a lead.
+    pub(super) lead_index: u64,
     pub(super) freeze_wait: Option<FreezeWait>,
     pub(super) merge: Option<MergeAttempt>,
 }
@@ -59,6 +61,7 @@ impl Leadership {
             truncation: 0,
             counting: None,
             freeze_index: 0,
+            lead_index: 0,
             freeze_wait: None,
             merge: None,
         }

@@ -100,7 +100,8 @@ impl<E: Engine> Replica<E> {
         self.propose_under_lease(ctx, Kind::Merge(Box::new(merge)))
     }
 
-    fn propose_under_lease(&mut self, ctx: &mut Ctx<'_, E>, kind: Kind) -> Option<u64> {
+    /// Proposes a command that no request waits for, and returns its index.
+    pub(super) fn propose_under_lease(&mut self, ctx: &mut Ctx<'_, E>, kind: Kind) -> Option<u64> {
         let sequence = self.applied.lease.sequence;
         self.propose_command(ctx, sequence, kind, MvccStats::default()).map(|it| it.index)
     }

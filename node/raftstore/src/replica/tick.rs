@@ -62,7 +62,11 @@ impl<E: Engine> Replica<E> {
         }
         self.expire_transfer_waiters(ctx.now);
         self.refresh_status(ctx);
-        if tick.closes {
+        let is_global = self.is_leader() && self.has_global_reads(ctx);
+        if is_global {
+            self.record_lead(ctx);
+        }
+        if tick.closes || is_global {
             self.send_closed_timestamp(ctx);
         }
     }

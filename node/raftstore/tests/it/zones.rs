@@ -49,6 +49,29 @@ fn non_voters_split_and_serve_follower_reads_but_are_no_part_of_the_quorum() {
 }
 
 #[test]
+fn a_new_lease_writes_above_all_that_global_reads_have_closed() {
+    let mut cluster = Cluster::three(|config| {
+        config.settings.set_global_reads_lead(Duration::from_secs(5));
+    });
+    assert_eq!(outcome(&cluster.routed("a", &put("a", "1"))), "ok");
+    let global = SpanConfig { global_reads: true, ..SpanConfig::default() };
+    configure(&mut cluster, SpanConfigs::new(global, []));
+    cluster.run(Duration::from_secs(2));
+    let ahead = Timestamp::new(cluster.wall_nanos() + 4_500_000_000, 0);
+    for id in 1..=3 {
+        assert_eq!(outcome(&cluster.request(id, get_nearest("a", ahead))), "1", "at n{id}");
+    }
+
+    // The stores forget their closed timestamps, and their configuration.
+    (1..=3).for_each(|id| cluster.crash(id, 0));
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.wait("a leaseholder", |it| it.owner("a").is_some());
+    assert!(cluster.wall_nanos() < ahead.wall_nanos, "the restart took too long to show anything");
+    let written = cluster.routed("a", &put("a", "2")).write_timestamp.map(Timestamp::from).unwrap();
+    assert!(ahead < written && written.wall_nanos <= cluster.wall_nanos(), "{written}");
+}
+
+#[test]
 fn no_non_voter_is_made_before_every_node_can_read_it() {
     let mut cluster = Cluster::three(|config| {
         config.settings = StoreSettings::new(Version::MEMBERSHIP).into();

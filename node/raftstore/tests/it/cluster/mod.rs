@@ -549,7 +549,10 @@ impl Cluster {
                         now,
                     );
                 }
-                Progress::WaitLatch | Progress::WaitLease | Progress::WaitProposal => return,
+                Progress::WaitLatch
+                | Progress::WaitLease
+                | Progress::WaitClock(_)
+                | Progress::WaitProposal => return,
             }
         }
     }
