@@ -60,7 +60,7 @@ pub use crdb_settings::Version;
 pub use crdb_sql::{AuditBatch, AuditLog};
 pub use limits::{AllLimits, InvalidLimits, Limits};
 pub use net::bind::BindError;
-pub use net::dialer::{DialError, Dialer};
+pub use net::dialer::{DialError, Dialer, Redirects};
 pub use node::site_records::check_site_name;
 pub use node::{
     Advertised, HttpAddress, Node, NodeConfig, NodeError, Serving, StartError, StartMode,

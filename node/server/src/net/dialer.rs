@@ -49,6 +49,18 @@ pub struct Dialer {
     /// The HTTP/2 flow control window, for each stream and for the connection.
     window_bytes: Option<u32>,
     tunnel: Option<Tunnel>,
+    redirects: Redirects,
+}
+
+/// The addresses that a node dials in place of its peers', such as those of proxies.
+#[derive(Debug, Clone, Default)]
+pub struct Redirects(Arc<parking_lot::Mutex<std::collections::BTreeMap<String, String>>>);
+
+impl Redirects {
+    /// Makes new connections to `target` go to `proxy`. Both have the form `ip:port`.
+    pub fn insert(&self, target: String, proxy: String) {
+        self.0.lock().insert(target, proxy);
+    }
 }
 
 /// A source of sockets that lead to one node through a relay.
@@ -83,6 +95,7 @@ impl Dialer {
             keepalive: Some(limits.grpc_keepalive),
             window_bytes: Some(limits.window_bytes),
             tunnel: None,
+            redirects: Redirects::default(),
         }
     }
 
@@ -97,6 +110,7 @@ impl Dialer {
             keepalive: None,
             window_bytes: None,
             tunnel: None,
+            redirects: Redirects::default(),
         }
     }
 
@@ -104,6 +118,11 @@ impl Dialer {
     #[must_use]
     pub fn with_tls(self, client: Client) -> Self {
         Self { encryption: Encryption::Client(client), ..self }
+    }
+
+    /// Makes the dialer follow `redirects`.
+    pub(crate) fn redirected(self, redirects: Redirects) -> Self {
+        Self { redirects, ..self }
     }
 
     /// Makes the dialer connect through `tunnel`, whose two hops need more time.
@@ -209,6 +228,8 @@ impl Dialer {
         if let Some(Tunnel(open)) = &self.tunnel {
             return open().await;
         }
+        let proxy = self.redirects.0.lock().get(target).cloned();
+        let target = proxy.as_deref().unwrap_or(target);
         let connected = timeout(self.connect_timeout, TcpStream::connect(target)).await;
         let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, DialError::TimedOut);
         let socket = connected.map_err(timed_out)??;

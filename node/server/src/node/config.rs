@@ -56,6 +56,8 @@ pub struct NodeConfig {
     pub build_tag: String,
     /// The destination of audit records.
     pub audit_log: AuditLog,
+    /// The proxies through which peers are dialed.
+    pub redirects: crate::Redirects,
     /// The limits of all crates.
     pub limits: AllLimits,
 }

@@ -88,7 +88,7 @@ impl Member {
             };
             process.lifecycle.is_serving()
                 && process.forming.settled.load(Ordering::Acquire)
-                && liveness.is_live(&process.clock)
+                && liveness.may_serve(&process.clock)
                 && process.view.record(node).is_some_and(|own| own.membership == Membership::Active)
                 && !disk.fails_readiness(elapsed(), process.limits(), has_peers)
                 && !process.drain.is_draining()

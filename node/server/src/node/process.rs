@@ -111,7 +111,8 @@ impl Process {
             &config.limits.server,
         );
         let process = Self {
-            dialer: PeerDialer::new(&config.limits.server, credentials.clone()),
+            dialer: PeerDialer::new(&config.limits.server, credentials.clone())
+                .redirected(config.redirects.clone()),
             credentials,
             audit: Arc::new(Audit::new(config.audit_log.clone(), &config.limits.server)),
             config,

@@ -15,6 +15,10 @@ impl LatestSpanConfigs {
         self.0.borrow().clone()
     }
 
+    pub(crate) fn has_global_reads(&self, key: &[u8]) -> bool {
+        self.0.borrow().as_ref().is_some_and(|it| it.has_global_reads(key))
+    }
+
     pub(crate) fn set(&self, configs: Arc<SpanConfigs>) {
         self.0.send_replace(Some(configs));
     }

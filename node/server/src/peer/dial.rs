@@ -59,6 +59,11 @@ impl PeerDialer {
         }
     }
 
+    /// Makes the dialer follow `redirects`.
+    pub(crate) fn redirected(self, redirects: crate::Redirects) -> Self {
+        Self { connections: self.connections.redirected(redirects), ..self }
+    }
+
     /// Returns a dialer that takes no tunnel.
     pub(super) fn direct(&self) -> Self {
         Self { tunnels: Arc::default(), ..self.clone() }

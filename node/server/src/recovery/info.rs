@@ -140,6 +140,7 @@ impl RangeInfo {
             sticky_until: self.sticky_until.map(|(wall, n)| Timestamp::new(wall, n).into()),
             // A planned range begins without a history, and this copy of a kept one is only a hint.
             end_generation: 0,
+            closed_lead_millis: 0,
         }
     }
 

@@ -33,7 +33,16 @@ pub(crate) fn describe(
         at.and_then(|at| counts.get_mut(at)).into_iter().for_each(|count| *count += 1);
     };
     let describe = |object: InventoryObject| {
-        let InventoryObject { kind, database, schema, table_id, name, spans, zones } = object;
+        let InventoryObject {
+            kind,
+            database,
+            schema,
+            table_id,
+            name,
+            spans,
+            zones,
+            survival_goal: _,
+        } = object;
         let mut it = ObjectDistribution {
             kind: kind_name(kind).to_owned(),
             database,

@@ -60,6 +60,7 @@ fn survey(up: &[u32], hints: &[RangeDescriptor]) -> Survey {
 
 fn table(table_id: u64) -> InventoryObject {
     InventoryObject {
+        survival_goal: None,
         kind: ObjectKind::Table,
         database: "d".to_owned(),
         schema: "public".to_owned(),
@@ -214,4 +215,20 @@ fn what_if_counts_a_stalled_disk_as_down() {
     let survey = Survey { stalled: nodes(&[2]), ..survey(ALL, &[]) };
     let answer = what_if::predict(&survey, &nodes(&[3]), vec![table(101)], &[]);
     assert_eq!((answer.rows()[0][3].as_str(), &answer.down_nodes[..]), ("loses quorum", &[2][..]));
+}
+
+#[test]
+fn what_if_answers_for_each_database_with_a_survival_goal() {
+    let notes = |failed: &[u32]| {
+        let database = |survival_goal| InventoryObject {
+            kind: ObjectKind::Database,
+            survival_goal,
+            ..table(101)
+        };
+        let objects = vec![database(Some("zone")), database(None)];
+        what_if::predict(&survey(ALL, &ranges()), &nodes(failed), objects, &[]).notes()
+    };
+    assert_eq!(notes(&[1]), ["Database \"t101\", with zone survival, would stay available."]);
+    let lost = notes(ALL).concat();
+    assert!(lost.contains("would lose 2 of the 2 ranges that it needs"), "{lost}");
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crdb_keys::{NodeId, Span, layout};
-use crdb_proto::admin::{RangeImpact, TableImpact, WhatIfRequest, WhatIfResponse};
+use crdb_proto::admin::{DatabaseImpact, RangeImpact, TableImpact, WhatIfRequest, WhatIfResponse};
 use crdb_proto::kv::{NodeDescriptor, Tier};
 use crdb_proto::what_if::node_list;
 use crdb_sql::{InventoryObject, ObjectKind};
@@ -66,6 +66,13 @@ pub(crate) fn predict(
     let up = &working - failed;
     let impact_on = |spans: &[Span]| impact(survey, survey.within(spans), &up);
     let is_affected = |impact: &RangeImpact| impact.unavailable + impact.without_spare > 0;
+    let system = Span::new(layout::KEY_MIN, layout::tables_span().start);
+    let databases = objects.iter().filter_map(|it| {
+        let survival_goal = it.survival_goal?.to_owned();
+        let impact = Some(impact_on(&[std::slice::from_ref(&system), &it.spans].concat()));
+        Some(DatabaseImpact { name: it.name.clone(), survival_goal, impact })
+    });
+    let databases = databases.collect();
     let tables = objects.into_iter().filter(|object| object.kind == ObjectKind::Table);
     let tables = tables.filter_map(|table| {
         let impact = Some(Some(impact_on(&table.spans)).filter(is_affected)?);
@@ -78,7 +85,7 @@ pub(crate) fn predict(
     let affected = tables.iter().filter_map(|table| table.impact).chain(hidden.iter().copied());
     let lost = affected.filter(|impact| impact.unavailable > 0).count() as u64;
     let outcome = Outcome {
-        system: impact_on(&[Span::new(layout::KEY_MIN, layout::tables_span().start)]),
+        system: impact_on(&[system]),
         all: impact(survey, survey.ranges.iter(), &up),
         lost,
         without_spare: (tables.len() + hidden.len()) as u64 - lost,
@@ -99,6 +106,7 @@ pub(crate) fn predict(
         tables,
         hidden_tables: hidden.len() as u64,
         survey: None,
+        databases,
         lagging_ranges: lagging.map(|it| impact(survey, [it].into_iter(), &up).without_spare).sum(),
     }
 }

@@ -81,6 +81,7 @@ pub(crate) fn config(store: &Path, mode: StartMode) -> NodeConfig {
         external_io_dir: None,
         open_files: 1_024,
         max_offset: Duration::from_millis(500),
+        redirects: crdb_server::Redirects::default(),
         audit_log: crdb_sql::AuditLog::default(),
         auto_finalize: true,
         site: None,

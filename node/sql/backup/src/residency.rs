@@ -7,8 +7,8 @@ use crdb_allocator::{Constraint, SpanConfig, SpanConfigs, StoreInfo, StoreStatus
 use crdb_keys::{NodeId, Span};
 use crdb_settings::BACKUP_ENFORCE_RESIDENCY;
 use crdb_sql_catalog::CatalogData;
+use crdb_sql_catalog::REGION;
 use crdb_sql_runtime::node::NodeRuntime;
-use crdb_sql_schema::REGION;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::Backups;

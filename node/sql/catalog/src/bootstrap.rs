@@ -31,6 +31,7 @@ pub fn bootstrap() -> Vec<(Key, Bytes)> {
             defaults: BTreeMap::new(),
             comments: Default::default(),
             extensions: None,
+            regions: None,
             access: DatabaseAccess::default(),
             initial_schema: InitialSchema::Public,
             state: DescState::Public,

@@ -354,7 +354,7 @@ impl CatalogData {
             data.insert(Descriptor::decode(&row.value)?);
         }
         data.decode_zones(zones)?;
-        Ok(Arc::new(data.with_dropped_databases()))
+        Ok(Arc::new(data.with_dropped_databases().with_derived_zones()))
     }
 
     /// Returns a later version, in which `written` replace the descriptors with the ids `changed`.
@@ -375,7 +375,7 @@ impl CatalogData {
         if let Some(zones) = zones {
             data.decode_zones(zones)?;
         }
-        Ok(Arc::new(data.with_dropped_databases()))
+        Ok(Arc::new(data.with_dropped_databases().with_derived_zones()))
     }
 
     /// Returns a copy in which the descriptors with the ids `changed` are replaced by `written`.
@@ -387,7 +387,12 @@ impl CatalogData {
         let mut data = Self { links: OnceLock::new(), ..self.clone() };
         changed.for_each(|id| data.remove(id));
         written.for_each(|descriptor| data.insert(descriptor.clone()));
-        data
+        data.with_derived_zones()
+    }
+
+    fn with_derived_zones(mut self) -> Self {
+        self.zones.set_derived(self.derived_zones(None));
+        self
     }
 
     /// Lists the lock records, oldest first.
@@ -510,6 +515,7 @@ impl CatalogData {
                     defaults: BTreeMap::new(),
                     comments: Default::default(),
                     extensions: None,
+                    regions: None,
                     access: Default::default(),
                     initial_schema: Default::default(),
                     state,

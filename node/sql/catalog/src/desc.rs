@@ -12,6 +12,7 @@ use super::comment::DatabaseComments;
 use super::elements::Elements;
 use super::extension::{self, Extension, Extensions};
 use super::schemas::{InitialSchema, OnCommit};
+use super::stored_regions::Regions;
 use super::view::ViewDesc;
 
 /// The schema change state of a table or database.
@@ -45,6 +46,8 @@ pub struct DatabaseDesc {
     pub extensions: Option<Extensions>,
     /// The state of the schema that the database began with.
     pub initial_schema: InitialSchema,
+    /// The regions, if it is a multi-region database.
+    pub regions: Option<Regions>,
     /// The schema change state.
     pub state: DescState,
     /// Catalog version that wrote this descriptor.

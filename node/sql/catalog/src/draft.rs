@@ -1,6 +1,7 @@
 //! Unpublished changes of descriptors: the locks that they need, the catalog that results from
 //! them, and their validation against the changes that others have published meanwhile.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -67,6 +68,21 @@ fn lock_for_change(old: &Descriptor, new: Option<&Descriptor>) -> LockMode {
 }
 
 impl Draft {
+    /// Describes a written table whose locality does not fit its database, once applied to `base`.
+    pub fn region_mismatch(&self, base: &CatalogData) -> Option<String> {
+        let mut tables = self.written().filter_map(|descriptor| match descriptor {
+            Descriptor::Table(table) => Some(table),
+            _ => None,
+        });
+        let after = OnceCell::new();
+        tables.find_map(|table| {
+            let is_placed = table.elements.home.is_some() || table.is_regional_by_row();
+            let after = is_placed
+                .then(|| after.get_or_init(|| self.apply_to(base, base.record.next_id)))?;
+            after.region_mismatch(table)
+        })
+    }
+
     /// Decodes the writes of a change.
     pub fn of(writes: &[(Key, Option<Bytes>)]) -> Result<Self> {
         let mut draft = Self::default();

@@ -12,6 +12,7 @@ use super::alteration::Alteration;
 use super::comment::TableComment;
 use super::distribution::Distribution;
 use super::policy::RowSecurity;
+use super::stored_regions::Home;
 
 /// All elements of a table.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -48,6 +49,9 @@ pub struct Elements {
     /// Written from `Version::V0_2` on.
     #[prost(message, optional, tag = "13")]
     pub row_security: Option<RowSecurity>,
+    /// Written from `Version::V0_2` on.
+    #[prost(message, optional, tag = "14")]
+    pub home: Option<Home>,
 }
 
 /// A change of the primary key or the partitions. While it lasts, writes also maintain a second
@@ -244,6 +248,9 @@ pub struct ForeignKey {
     pub deferrable: bool,
     #[prost(bool, tag = "11")]
     pub initially_deferred: bool,
+    /// Whether a new row takes its region from its parent. Written from `Version::V0_2` on.
+    #[prost(bool, tag = "12")]
+    pub infers_region: bool,
 }
 
 /// The stored form of a referential action.

@@ -27,6 +27,9 @@ pub struct EnumDesc {
     pub acl: Acl,
     #[prost(string, optional, tag = "7")]
     pub comment: Option<String>,
+    /// Whether its values are the regions of its database. Written from `Version::V0_2` on.
+    #[prost(bool, tag = "8")]
+    pub is_region_type: bool,
 }
 
 /// A value of an enum.

@@ -11,9 +11,10 @@
 //! A unique index omits the rest of the primary key unless a declared column is NULL, so two rows
 //! with equal values in one partition have the same key.
 //!
-//! Invariant: a change of the partitions or of the primary key rebuilds all indexes.
+//! Invariant: a change of the partitions or of the primary key rebuilds all indexes, except
+//! that of the regions, whose partitions have fixed ordinals.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_keys::{Key, Span, encoding as prim, layout};
 use crdb_value::SqlType;
@@ -77,8 +78,7 @@ pub fn entry_prefix(table: u64, index: u64, partition: Option<u64>) -> Vec<u8> {
     prefix
 }
 
-/// The mapping from a table's primary keys to the ordinals of their partitions, which count from 1
-/// in declaration order. Empty if the table is not partitioned.
+/// The mapping from a table's primary keys to the ordinals of their partitions. Empty if the table is not partitioned.
 #[derive(Clone, Debug, Default)]
 pub struct RowPartitions {
     /// The ordinal that applies from each key up to the next one.
@@ -94,13 +94,16 @@ impl RowPartitions {
         if partitions.is_empty() {
             return map;
         }
+        let ordinals = table.primary.partitioning.with_ordinals().map(|(n, it)| (it.id, n));
+        let ordinals = BTreeMap::from_iter(ordinals);
         let listed: Vec<_> =
             table.declared_key_prefixes().iter().map(|it| layout::prefix_span(it)).collect();
         for (span, partition) in table.partition_spans() {
-            let position = partition.and_then(|it| partitions.iter().position(|p| p.id == it.id));
-            let ordinal = position.map_or(NO_PARTITION, |at| at as u64 + 1);
+            let ordinal = partition.and_then(|it| ordinals.get(&it.id)).copied();
+            let may_have_rows = ordinal.is_some() || !table.is_regional_by_row();
+            let ordinal = ordinal.unwrap_or(NO_PARTITION);
             let first = listed.partition_point(|it| it.end <= span.start);
-            if listed.get(first).is_some_and(|it| it.start < span.end) {
+            if may_have_rows && listed.get(first).is_some_and(|it| it.start < span.end) {
                 map.ordinals.insert(ordinal);
             }
             map.starts.push((span.start, ordinal));

@@ -60,8 +60,9 @@ impl TableDesc {
     /// The spans of a secondary index that lie in a partition, each with that partition.
     fn index_zones(self: &Arc<Self>, index: u64) -> Vec<(Span, ZoneObject)> {
         let used = RowPartitions::of(self).ordinals;
+        let ordinals = self.primary.partitioning.with_ordinals().map(|(ordinal, _)| ordinal);
         let partitions =
-            (1..).zip(ZoneObject::partitions(self)).filter(|(at, _)| used.contains(at));
+            ordinals.zip(ZoneObject::partitions(self)).filter(|(at, _)| used.contains(at));
         partitions
             .map(|(at, it)| (layout::prefix_span(&entry_prefix(self.id, index, Some(at))), it))
             .collect()

@@ -38,6 +38,8 @@ mod plan_needs;
 pub mod policy;
 pub mod prefixes;
 mod references;
+mod region_zones;
+pub mod regions;
 mod relation;
 mod remap;
 mod reservation;
@@ -53,6 +55,7 @@ mod settled;
 pub mod shown;
 mod shown_default;
 mod stored;
+mod stored_regions;
 mod table_keys;
 mod table_policies;
 mod user_types;
@@ -76,6 +79,7 @@ pub use index_layout::{IndexLayout, RowPartitions, entry_prefix};
 pub use lock::{LockMode, SchemaLock, TableUse};
 pub use partition::Partitioning;
 pub use plan_needs::{PlanNeeds, RunAs, VirtualVisibility};
+pub use region_zones::REGION;
 pub use relation::{
     NewTable, TableName, VirtualDesc, default_oid, dependents_error, duplicate_relation, index_oid,
     split_relation_name, table_of_default, undefined_table,

@@ -137,6 +137,10 @@ crdb_settings::limits! {
         pub lock_rows: u64 = 1000, min 1;
         /// The maximum number of keys in one lookup request.
         pub lookup_keys: usize = 512, min 1;
+        /// The maximum number of ranges that a scan which locks all its rows reads at a time.
+        pub locking_scan_ranges: usize = 128, min 1;
+        /// The time for which the empty ranges of an index that a transaction builds stay in place.
+        pub planned_keys_retention: Duration = Duration::from_secs(3600), min Duration::from_secs(600);
         /// The maximum number of rows whose matches a lookup join reads together.
         pub lookup_join_rows: usize = 8192, min 1;
         /// The maximum number of left rows for which a semi, anti or mark join reads its right side

@@ -46,6 +46,10 @@ pub struct Partitioning {
     /// The highest id that a partition of the table ever had.
     #[prost(uint32, tag = "4")]
     pub last_id: u32,
+    /// The id of the region column, if the partitions are the regions of the database. Written from
+    /// `Version::V0_2` on.
+    #[prost(uint32, optional, tag = "5")]
+    pub region_column: Option<u32>,
 }
 
 /// A partition or subpartition.
@@ -70,6 +74,13 @@ pub struct Partition {
     /// The constraints that `sql.partition.auto_zones` set for the partition.
     #[prost(string, optional, tag = "7")]
     pub auto_constraints: Option<String>,
+    /// The number under which its index entries are, or 0 if that is its position. Written from
+    /// `Version::V0_2` on.
+    #[prost(uint64, tag = "8")]
+    pub ordinal: u64,
+    /// Whether its region is being added or dropped. Written from `Version::V0_2` on.
+    #[prost(bool, tag = "9")]
+    pub is_closed: bool,
 }
 
 /// Values for the columns of a partition: constants, then one keyword for all remaining columns.
@@ -154,6 +165,12 @@ impl Partitioning {
         partitioning
     }
 
+    /// Lists the partitions, each with the ordinal of its index entries.
+    pub fn with_ordinals(&self) -> impl Iterator<Item = (u64, &Partition)> {
+        let numbered = (1..).zip(&self.partitions);
+        numbered.map(|(position, it)| (if it.ordinal == 0 { position } else { it.ordinal }, it))
+    }
+
     /// Finds a partition by id.
     pub fn get(&self, id: u32) -> Option<&Partition> {
         self.partitions.iter().find(|partition| partition.id == id)
@@ -222,6 +239,11 @@ impl TableDesc {
         self.primary.key.get(self.implicit_key().len()..).unwrap_or_default()
     }
 
+    /// Whether `other` has the same stored key, and the same declared one.
+    pub fn has_key_of(&self, other: &Self) -> bool {
+        self.primary.key == other.primary.key && self.declared_key() == other.declared_key()
+    }
+
     /// Whether the stored key has implicit columns whose values are all listed.
     pub fn has_listed_prefixes(&self) -> bool {
         !self.primary.partitioning.prefixes.is_empty()
@@ -235,6 +257,10 @@ impl TableDesc {
 
     /// Whether a partition lists the values that `row` has in the implicit columns, if any.
     pub fn accepts(&self, row: &[Datum]) -> bool {
+        if let Some(column) = self.region_column() {
+            let partition = row.get(column).and_then(|it| self.region_partition(it));
+            return partition.is_some_and(|it| !it.is_closed);
+        }
         let mut prefix = Vec::new();
         for part in self.implicit_key() {
             let value = row.get(part.column).unwrap_or(&Datum::Null);

@@ -148,6 +148,7 @@ impl IdMap {
             defaults: _,
             comments: _,
             initial_schema: _,
+            regions: _,
             state: _,
             modified: _,
             modified_nanos: _,
@@ -193,7 +194,7 @@ impl IdMap {
     }
 
     fn enum_type(&self, ty: EnumDesc) -> Result<EnumDesc> {
-        let EnumDesc { id, database, schema, name, values, acl, comment } = ty;
+        let EnumDesc { id, database, schema, name, values, acl, comment, is_region_type } = ty;
         let value =
             |EnumValue { oid, label, key }| Ok(EnumValue { oid: self.oid(oid)?, label, key });
         Ok(EnumDesc {
@@ -204,6 +205,7 @@ impl IdMap {
             acl: self.acl(&acl)?,
             name,
             comment,
+            is_region_type,
         })
     }
 
@@ -313,6 +315,7 @@ impl IdMap {
             alteration: None,
             restarts_sequences: _,
             row_security,
+            home,
             statistics,
             dropped_columns,
             last_dropped_column,
@@ -342,6 +345,7 @@ impl IdMap {
             statistics,
             dropped_columns,
             last_dropped_column,
+            home,
             row_security: row_security.map(|it| self.row_security(it)).transpose()?,
             ..Elements::default()
         })
@@ -397,6 +401,7 @@ impl IdMap {
             on_update: _,
             deferrable: _,
             initially_deferred: _,
+            infers_region: _,
         } = key;
         Ok(ForeignKey { oid: self.oid(oid)?, parent: self.id(parent)?, ..key })
     }
@@ -431,14 +436,21 @@ impl IdMap {
 /// Returns a primary index, none of whose fields refers to another object.
 fn primary_index(index: IndexDesc) -> IndexDesc {
     let IndexDesc { id, name, key, partitioning } = index;
-    let Partitioning { partitions, implicit_columns, prefixes, last_id } = partitioning;
-    let partition = |partition: Partition| {
-        let Partition { id, name, parent, first_column, is_range, tuples, auto_constraints } =
-            partition;
-        Partition { id, name, parent, first_column, is_range, tuples, auto_constraints }
-    };
-    let partitions = partitions.into_iter().map(partition).collect();
-    let partitioning = Partitioning { partitions, implicit_columns, prefixes, last_id };
+    let Partitioning { partitions, implicit_columns: _, prefixes: _, last_id: _, region_column: _ } =
+        &partitioning;
+    for partition in partitions {
+        let Partition {
+            id: _,
+            name: _,
+            parent: _,
+            first_column: _,
+            is_range: _,
+            tuples: _,
+            auto_constraints: _,
+            ordinal: _,
+            is_closed: _,
+        } = partition;
+    }
     IndexDesc { id, name, key, partitioning }
 }
 

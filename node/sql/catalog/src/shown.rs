@@ -178,8 +178,12 @@ impl CatalogData {
 
     /// Finds the unique index that a foreign key references.
     pub fn referenced_index(&self, key: &ForeignKey) -> Option<ShownIndex<'_>> {
-        let mut indexes = self.table_by_id(key.parent)?.shown_indexes(Dialect::CockroachDb);
-        indexes.find(|index| index.is_unique_on(&key.parent_columns))
+        let parent = self.table_by_id(key.parent)?;
+        let unique_on = |columns: &[u32]| {
+            parent.shown_indexes(Dialect::CockroachDb).find(|index| index.is_unique_on(columns))
+        };
+        unique_on(&key.parent_columns)
+            .or_else(|| unique_on(&parent.without_region_column(&key.parent_columns)))
     }
 
     /// Finds the sequence that a column owns. It prefers one that the column's default calls.

@@ -22,6 +22,7 @@ use super::reserved_names::Reservation;
 use super::role::RoleDesc;
 use super::schemas::{InitialSchema, OnCommit, SchemaDesc};
 use super::sequence::SequenceDesc;
+use super::stored_regions::Regions;
 use super::view::ViewDesc;
 
 /// First byte of every stored descriptor.
@@ -80,6 +81,9 @@ struct WireDatabase {
     /// Written from `Version::MIGRATIONS` on.
     #[prost(string, optional, tag = "5")]
     initial_schema: Option<String>,
+    /// Written from `Version::V0_2` on.
+    #[prost(message, optional, tag = "8")]
+    regions: Option<Regions>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -317,6 +321,7 @@ impl Descriptor {
                 access: db.access.unwrap_or_default(),
                 comments: db.comments.unwrap_or_default(),
                 extensions: db.extensions,
+                regions: db.regions,
                 initial_schema: InitialSchema::from_stored(db.initial_schema),
                 state,
                 modified: wire.modified,
@@ -373,6 +378,7 @@ impl DatabaseDesc {
                 access: (self.access != DatabaseAccess::default()).then(|| self.access.clone()),
                 comments: Some(self.comments.clone()).filter(|it| it.encoded_len() > 0),
                 extensions: self.extensions.clone(),
+                regions: self.regions.clone(),
                 initial_schema: self.initial_schema.stored(),
             }),
             table: None,

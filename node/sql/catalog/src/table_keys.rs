@@ -6,10 +6,18 @@ use super::elements::SecondaryIndex;
 use super::{CatalogData, DescState, TableDesc};
 
 impl TableDesc {
-    /// Whether the primary key or a public index makes exactly these columns unique.
+    /// Whether the primary key or a public index makes exactly these columns unique, or exactly
+    /// those other than the region column.
     pub fn has_unique_key(&self, columns: &[u32]) -> bool {
-        self.is_primary_key(columns)
-            || self.elements.public_indexes().any(|index| index.is_unique_on(columns))
+        [columns, &self.without_region_column(columns)].into_iter().any(|columns| {
+            self.is_primary_key(columns)
+                || self.elements.public_indexes().any(|index| index.is_unique_on(columns))
+        })
+    }
+
+    pub fn without_region_column(&self, columns: &[u32]) -> Vec<u32> {
+        let region = self.primary.partitioning.region_column;
+        columns.iter().copied().filter(|id| Some(*id) != region).collect()
     }
 
     /// Adds an index, and gives it an id and a subzone.

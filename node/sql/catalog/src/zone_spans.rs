@@ -48,6 +48,7 @@ impl CatalogData {
             let state = match owner.retained.filter(|_| object.partition().is_some()) {
                 // The target ranges of a copy start out empty and misplaced, which is no violation.
                 Some(record) if record.writable_until == Retained::COPYING => continue,
+                Some(record) if self.is_planned(record) => continue,
                 Some(record) if !record.whole_table => "old rows",
                 _ => "dropped",
             };
@@ -80,6 +81,20 @@ impl CatalogData {
         }
         spans.entry(default).or_default().push(Span::new(at, layout::KEY_MAX));
         spans
+    }
+
+    /// Whether a record places the indexes that a transaction is building. Unlike all others, it
+    /// shares the partitions of its live table.
+    fn is_planned(&self, record: &Retained) -> bool {
+        let own = record.table.primary.partitioning.partitions.first();
+        let live = self.table_by_id(record.table.id).zip(own);
+        live.is_some_and(|(table, own)| table.primary.partitioning.get(own.id).is_some())
+    }
+
+    /// Whether some part of a table must stay off some nodes.
+    pub fn is_confined(&self, table: &Arc<TableDesc>) -> bool {
+        let config = |it: ZoneObject| self.zones.compiled(&it.path());
+        ZoneObject::table_and_subzones(table).any(|it| config(it).excludes_stores())
     }
 
     /// Whether a secondary index of a table has a zone configuration of its own.

@@ -18,9 +18,18 @@ use crdb_sql_runtime::temp::{Entry, Run, RunReader, RunWriter, StoredRows};
 use crdb_sql_runtime::yield_budget::YieldBudget;
 use crdb_value::{Datum, Result, Row, SqlError};
 
+use crdb_sql_plan::physical::Scan;
+
 use super::pending_keys::{DeferredChecks, PendingKeys};
 use super::staged_writes::{StagedChange, StagedWrites};
 use super::txn::StatementTxn;
+
+/// The error for a statement that has begun to spill, and then read another region's rows.
+pub fn foreign_spill_error() -> SqlError {
+    let message = "rows that are confined to other regions cannot spill to this node's disk";
+    SqlError::new(crdb_value::SqlState::OUT_OF_MEMORY, message)
+        .with_hint("Read one region at a time, through a node of that region.")
+}
 
 /// The key of a cached scan: its plan node, its spans and its row limit.
 pub(super) type ScanKey = (usize, Vec<Span>, Option<u64>);
@@ -76,6 +85,8 @@ pub struct ExecCtx<'a> {
     pub(super) foreign_keys: PendingKeys,
     /// The row changes so far, while they are staged and not written.
     pub(super) staged: Option<Box<StagedWrites>>,
+    /// Whether the statement has read rows that must not spill to this node's disk.
+    pub(super) has_foreign_rows: bool,
     /// The row counts for EXPLAIN ANALYZE.
     pub(super) profile: Option<Profile>,
     /// The state for nested statements, if the statement may run any.
@@ -126,6 +137,7 @@ impl<'a> ExecCtx<'a> {
             inserts_unchecked: false,
             foreign_keys: PendingKeys::default(),
             staged: None,
+            has_foreign_rows: false,
             profile: None,
             nesting: None,
         }
@@ -197,6 +209,7 @@ impl<'a> ExecCtx<'a> {
     pub(super) fn try_hold(&mut self, held: &mut HeldBytes, bytes: usize) -> Result<bool> {
         let own = held.bytes().saturating_add(bytes);
         let fits = !self.info.node.temp.is_enabled()
+            || self.has_foreign_rows
             || own <= self.limits.spill_bytes
                 && (own <= spill_allowance(self.limits)
                     || self.account.try_resize_to(self.reserved().saturating_add(bytes)));
@@ -217,6 +230,16 @@ impl<'a> ExecCtx<'a> {
         if fits { self.hold(held, bytes).map(|()| true) } else { self.try_hold(held, bytes) }
     }
 
+    /// Records whether `scan` reads rows in `spans` that must not spill.
+    pub(super) fn record_foreign<'s>(
+        &mut self,
+        scan: &Scan,
+        mut spans: impl Iterator<Item = &'s Span>,
+    ) {
+        self.has_foreign_rows |=
+            !scan.foreign_spans.is_empty() && spans.any(|it| scan.is_foreign(it));
+    }
+
     /// Appends a row to a run in temporary storage, and returns its encoded size.
     pub(super) async fn spill(
         &mut self,
@@ -225,6 +248,9 @@ impl<'a> ExecCtx<'a> {
         row: &[Datum],
     ) -> Result<usize> {
         self.yield_budget.spend().await?;
+        if self.has_foreign_rows {
+            return Err(foreign_spill_error());
+        }
         let bytes = writer.push(&self.info.node.temp, position, row).await?;
         if let Some(profile) = &mut self.profile {
             profile.add_work(Work { spilled_bytes: bytes as u64, ..Work::default() });

@@ -27,6 +27,8 @@ use parking_lot::Mutex;
 pub struct RowBatch {
     pub rows: Vec<Row>,
     pub bytes: usize,
+    /// Whether the rows must not spill to this node's disk.
+    pub is_foreign: bool,
 }
 
 /// The reason for which a statement pauses.

@@ -71,10 +71,11 @@ async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
             ctx.yield_budget.spend().await?;
             bytes += row_memory(row);
         }
+        let is_foreign = ctx.has_foreign_rows;
         if !rows.is_empty()
             && let Some(borrowed) = ctx.txn.as_borrowed()
         {
-            borrowed.pause(Pause::Rows(RowBatch { rows, bytes })).await;
+            borrowed.pause(Pause::Rows(RowBatch { rows, bytes, is_foreign })).await;
             refresh_rights(&mut ctx, &plan, &mut version).await?;
         }
     }

@@ -49,6 +49,7 @@ mod waiting;
 mod window;
 mod write;
 
+pub use self::context::foreign_spill_error;
 pub use context::ExecCtx;
 pub use coroutine::{BorrowedTxn, Coroutine, NestedPlan, NestedRequest, Pause, RowBatch, Step};
 pub use cursor::{Cursor, QueryContext, recheck_rights};

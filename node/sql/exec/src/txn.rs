@@ -1,5 +1,6 @@
 //! A statement's view of its transaction: locking reads and buffered writes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -30,6 +31,8 @@ pub struct StatementTxn<'a> {
     is_nested: bool,
     /// The inserted key that made the last write fail, because it exists.
     pub(super) duplicate: Option<Key>,
+    /// The keys that the current batch of an insert has locked, found absent, and not written yet.
+    pub(super) locked_absent: BTreeSet<Key>,
     /// The reads that the profile has not counted yet, if there is one.
     pub(super) work: Option<Work>,
     /// The number of rows that the statement has read.
@@ -80,6 +83,7 @@ impl<'a> StatementTxn<'a> {
             validates_reads: false,
             is_nested: false,
             duplicate: None,
+            locked_absent: BTreeSet::new(),
             work: None,
             rows_read: 0,
             missing_statistics: None,
@@ -96,6 +100,7 @@ impl<'a> StatementTxn<'a> {
             validates_reads: false,
             is_nested: false,
             duplicate: None,
+            locked_absent: BTreeSet::new(),
             work: None,
             rows_read: 0,
             missing_statistics: None,
@@ -243,6 +248,7 @@ impl<'a> StatementTxn<'a> {
 
     /// Writes a row.
     pub async fn put(&mut self, key: Key, value: Bytes) -> Result<()> {
+        self.locked_absent.remove(&key);
         loop {
             match self.kv()?.put(key.clone(), value.clone()) {
                 Err(TxnError::BufferFull) => self.make_room().await?,
@@ -264,6 +270,7 @@ impl<'a> StatementTxn<'a> {
     /// Writes a row whose key must not exist. If the buffer is full it is flushed first, which may
     /// report an earlier key as a duplicate.
     pub async fn insert(&mut self, key: Key, value: Bytes) -> Result<NewKeys> {
+        self.locked_absent.remove(&key);
         loop {
             let result = match self.kv()?.insert(key.clone(), value.clone()) {
                 Err(TxnError::BufferFull) => match self.kv()?.flush().await {

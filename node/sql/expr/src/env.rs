@@ -221,6 +221,8 @@ pub fn backend_pid(session: u64) -> u32 {
 /// The part of the environment that all sessions of a node share.
 pub struct NodeEnv {
     pub node_id: NodeId,
+    /// The value of the node's locality tier `region`.
+    pub region: Option<String>,
     pub cluster_id: String,
     pub clock: Clock,
     pub build_tag: String,

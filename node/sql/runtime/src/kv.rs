@@ -380,6 +380,11 @@ pub fn to_sql_error(error: SendError) -> SqlError {
         )
         .with_detail(format!("Key {:.200}", Pretty(&key).to_string()))
         .with_hint("Write less to one row, or release savepoints earlier."),
+        error @ SendError::NotResolved { .. } => SqlError::new(
+            SqlState::STALENESS_BOUND,
+            format!("bounded staleness read cannot be served within its bound: {error}"),
+        )
+        .with_hint("Allow more staleness, or omit nearest_only."),
         // Only lookups set a budget, and they handle this error by retrying.
         error @ SendError::OverBudget { .. } => SqlError::internal(error.to_string()),
         SendError::Invalid { message } => SqlError::internal(message),
@@ -414,6 +419,7 @@ pub fn txn_error(error: TxnError) -> SqlError {
             to_sql_error(SendError::TooLarge { key: key.into(), bytes, limit })
         }
         TxnError::OverBudget { largest } => to_sql_error(SendError::OverBudget { largest }),
+        TxnError::NotResolved { resolved } => to_sql_error(SendError::NotResolved { resolved }),
         TxnError::BufferFull => SqlError::internal("a full write buffer was not flushed"),
         TxnError::Invalid { message } => SqlError::internal(message),
     }

@@ -34,6 +34,8 @@ pub struct SqlNodeConfig {
     pub node_id: NodeId,
     /// The cluster id, as a UUID in text form.
     pub cluster_id: String,
+    /// The value of the node's locality tier `region`.
+    pub region: Option<String>,
     /// The client for KV transactions, which also provides the node's clock.
     pub txns: TxnClient,
     /// The node's timer.
@@ -108,6 +110,7 @@ impl NodeRuntime {
         let env = Arc::new(NodeEnv {
             node_id: config.node_id,
             cluster_id: config.cluster_id,
+            region: config.region,
             clock: clock.clone(),
             build_tag: config.build_tag,
             limits: config.limits,
@@ -262,6 +265,6 @@ impl NodeRuntime {
     /// Statements use it as their deadline, so a partitioned node can neither read nor write with a
     /// stale catalog.
     pub fn set_liveness_expiration(&self, expiration: Timestamp) {
-        self.catalog.set_liveness_expiration(expiration);
+        self.catalog.set_liveness(expiration, std::time::Duration::ZERO);
     }
 }

@@ -85,6 +85,7 @@ impl SchemaChanger {
                 let added = new.elements.foreign_keys.iter().filter(|key| key.oid == 0 && !has_job);
                 new_parents = added.map(|key| key.parent).collect();
                 let has_zones = new.elements.rewrite.is_some()
+                    || new.elements.home != table.elements.home
                     || [table, new].iter().any(|it| !it.primary.partitioning.partitions.is_empty());
                 if has_job {
                     let text = statement

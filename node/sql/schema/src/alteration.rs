@@ -93,7 +93,7 @@ impl SchemaChanger {
         }
         self.create_sequences(edits, &mut draft)?;
         let TableDraft { mut target, interim_columns, mut work, .. } = draft;
-        let copies = !work.conversions.is_empty() || target.primary.key != old.primary.key;
+        let copies = !work.conversions.is_empty() || !target.has_key_of(old);
         if copies {
             check_copyable(snapshot, old)?;
             target.renumber_indexes();

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use crdb_settings::{AutoZones, PARTITION_AUTO_ZONES, Version};
 use crdb_sql_catalog::partition::Partition;
-use crdb_sql_catalog::{TableDesc, ZoneObject};
+use crdb_sql_catalog::{REGION, TableDesc, ZoneObject};
 use crdb_sql_runtime::catalog_cache::Snapshot;
 use crdb_value::Result;
 use crdb_value::names::quote_literal;
@@ -23,7 +23,7 @@ use crdb_zoneconfig::{Field, FieldValue, ZoneConfig};
 
 use super::SchemaChanger;
 use super::change::Change;
-use super::topology::{REGION, Topology};
+use super::topology::Topology;
 
 /// The actor that a zone's history records for automatic changes.
 const ACTOR: &str = "sql.partition.auto_zones";

@@ -87,8 +87,12 @@ impl TxnChanger<'_> {
             return Err(retry_error(&conflict));
         }
         base.check_unreserved(&draft)?;
+        if let Some(mismatch) = draft.region_mismatch(base) {
+            return Err(retry_error(&mismatch));
+        }
         let mut change = Change::new(base);
         change.writes = draft.writes(base);
+        change.retain_replaced_indexes(base)?;
         change.writes.extend(staged.locks.iter().map(|it| (layout::descriptor_key(it.id), None)));
         change.dropped = [&staged.dropped[..], &state.orphans].concat();
         for table in draft.removed().filter_map(|id| base.table_by_id(id)) {

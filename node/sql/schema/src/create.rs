@@ -10,6 +10,7 @@ use crdb_kv::Txn;
 use crdb_proto::kv::TxnMeta;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_sql_catalog::acl::{CREATE, ObjectKind};
+use crdb_sql_catalog::regions::Regions;
 use crdb_sql_catalog::role::{ADMIN_ROLE, ROOT_ROLE, RoleId};
 use crdb_sql_catalog::{
     Access, Acl, CatalogData, DatabaseAccess, DatabaseDesc, DescState, InitialSchema, Need,
@@ -28,6 +29,9 @@ use super::deadlock::DeadlockCheck;
 use super::publish::Applied;
 use super::rekey::implicit_notice;
 use super::wait::{CatalogWait, waiting_error};
+
+/// A function that returns the owner and the regions of a new database.
+type DatabasePlan<'a> = &'a (dyn Fn(&Snapshot) -> Result<(RoleId, Option<Regions>)> + Sync);
 
 impl Change {
     /// Gives a new table and its sequences their ids, and stores the sequences.
@@ -85,17 +89,18 @@ impl SchemaChanger {
         Ok(database.access.new_acl((database.id, schema.id), kind, self.stored_owner(creator)))
     }
 
-    /// Runs CREATE DATABASE. Returns false if IF NOT EXISTS skipped it. `owner` authorizes it at a
-    /// catalog version, and returns the owner.
+    /// Runs CREATE DATABASE. Returns false if IF NOT EXISTS skipped it. `plan` authorizes it at a
+    /// catalog version, and returns the owner and the regions.
     pub async fn create_database(
         &self,
         name: &str,
         if_not_exists: bool,
-        owner: &(dyn Fn(&Snapshot) -> Result<RoleId> + Sync),
+        plan: DatabasePlan<'_>,
     ) -> Result<bool> {
         let (created, version) = self
             .change_catalog(|snapshot, now| {
-                let owner = self.stored_owner(owner(snapshot)?);
+                let (owner, regions) = plan(snapshot)?;
+                let owner = self.stored_owner(owner);
                 if let Some(found) = snapshot.database_in_any_state(name) {
                     return match (found.state, if_not_exists) {
                         (DescState::Public, true) => Ok(Decision::Done(false)),
@@ -113,12 +118,14 @@ impl SchemaChanger {
                     defaults: BTreeMap::new(),
                     comments: Default::default(),
                     extensions: None,
+                    regions,
                     access: DatabaseAccess::owned_by(owner),
                     initial_schema: InitialSchema::Public,
                     state: DescState::Public,
                     modified: snapshot.version() + 1,
                     modified_nanos: now,
                 };
+                change.create_region_type(&desc)?;
                 change.set_name(ROOT, name, Some(desc.id));
                 change.put_database(&desc);
                 Ok(Decision::Publish(change, true))
@@ -179,8 +186,10 @@ impl SchemaChanger {
         }
         let TableDesc { schema, name, primary, .. } = &draft.desc;
         let partitioned = !primary.partitioning.partitions.is_empty();
-        let placement = if partitioned { Some(self.placement().await?) } else { None };
-        let ((notices, creating), applied) = self
+        let is_regional = draft.desc.is_regional_by_row();
+        let placement =
+            if partitioned && !is_regional { Some(self.placement().await?) } else { None };
+        let ((mut notices, creating), applied) = self
             .apply_change(info, |snapshot, now| {
                 let rights = info.rights_at(snapshot);
                 let owner = rights.role()?;
@@ -213,9 +222,12 @@ impl SchemaChanger {
                 }
                 let mut change = Change::new(snapshot);
                 let mut desc = change.number_table(new, snapshot, now);
-                let mut notices = Vec::from_iter(implicit_notice(&desc));
+                let mut notices = Vec::from_iter(implicit_notice(&desc).filter(|_| !is_regional));
                 if let Some(placement) = &placement {
                     notices.extend(placement.apply(snapshot, &mut desc, &mut change));
+                }
+                if snapshot.regions(desc.database).is_some_and(|it| it.confines(&desc)) {
+                    desc.state = DescState::Creating;
                 }
                 change.put_table(&desc);
                 Ok(Decision::Publish(
@@ -225,28 +237,34 @@ impl SchemaChanger {
             })
             .await?;
         let Applied::Published(version) = applied else { return Ok(notices) };
-        if partitioned {
+        if partitioned || draft.desc.elements.home.is_some() {
             self.announce_zones(version).await;
         }
         CatalogWait::new(version).run(&self.node).await?;
         if let Some(table) = creating {
+            notices.extend(Box::pin(self.place_new_table(table)).await?);
             self.try_finish_creation(table).await?;
         }
         Ok(notices)
     }
 
     /// Makes a table in the state `Creating` public if nothing prevents that, and otherwise
-    /// describes the transactions that do.
+    /// describes what does: transactions, or the placement of a confined table.
     pub(super) async fn try_finish_creation(&self, id: u64) -> Result<Vec<String>> {
         let catalog = self.node.catalog().pin().await?.data();
         let Some(table) = catalog.table_by_id(id).filter(|it| it.state == DescState::Creating)
         else {
             return Ok(Vec::new());
         };
-        let blockers = CatalogWait::new(table.modified)
+        let mut blockers = CatalogWait::new(table.modified)
             .writers_of(table.parents())
             .blockers(&self.node)
             .await?;
+        if let Some(mut wait) = self.first_placement(&catalog, table)
+            && !Box::pin(wait.is_done(&self.node)).await?
+        {
+            blockers.push(format!("the ranges of table \"{}\" to reach their regions", table.name));
+        }
         if blockers.is_empty() {
             self.change_catalog(|snapshot, _| {
                 let Some(table) =
@@ -297,7 +315,7 @@ impl SchemaChanger {
             }
             if self.node.catalog().elapsed_since(started) > self.node.limits.schema_change_wait {
                 return Err(waiting_error(&blockers).with_detail(
-                    "They wrote a referenced table before the new table was created.",
+                    "A new table waits for the earlier writers of its parents, and for its placement.",
                 ));
             }
             if let Some(txn) = &txn {

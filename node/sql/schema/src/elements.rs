@@ -42,7 +42,7 @@ enum StepWork {
 }
 
 /// Makes the planned indexes and the planned layout of a table delete-only.
-fn step_planned(elements: &mut Elements) {
+pub(super) fn step_planned(elements: &mut Elements) {
     let indexes = elements.indexes.iter_mut().map(|it| &mut it.state);
     let states = indexes.chain(elements.rewrite.iter_mut().map(|it| &mut it.state));
     for state in states.filter(|it| **it == i32::from(IndexState::Planned)) {

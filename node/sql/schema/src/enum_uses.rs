@@ -13,7 +13,9 @@ use crdb_value::{Result, SqlError, TypeSpec};
 use super::table_edits::TableEdits;
 
 /// Lists the stored expressions of a table, each with the type of the column that it fills.
-fn expressions(table: &mut TableDesc) -> impl Iterator<Item = (&mut String, Option<TypeSpec>)> {
+pub(super) fn expressions(
+    table: &mut TableDesc,
+) -> impl Iterator<Item = (&mut String, Option<TypeSpec>)> {
     let values = table.columns.iter_mut().flat_map(|column| {
         let spec = Some(column.spec);
         column.default.iter_mut().chain(&mut column.generated).map(move |sql| (sql, spec))

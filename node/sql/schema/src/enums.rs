@@ -43,7 +43,7 @@ impl Change {
     }
 }
 
-fn check_label(label: &str) -> Result<()> {
+pub(super) fn check_label(label: &str) -> Result<()> {
     if label.len() <= LABEL_BYTES && !label.contains('\0') {
         return Ok(());
     }
@@ -160,12 +160,23 @@ impl TableEdits<'_> {
         Ok(())
     }
 
+    fn check_not_region_type(ty: &EnumDesc) -> Result<()> {
+        if !ty.is_region_type {
+            return Ok(());
+        }
+        let message =
+            format!("type {} lists the regions of its database, and cannot be changed", ty.name);
+        Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message)
+            .with_hint("Use ALTER DATABASE ... ADD REGION or DROP REGION."))
+    }
+
     fn alter_enum(
         &mut self,
         info: &SessionInfo,
         old: &EnumDesc,
         action: &TypeAction,
     ) -> Result<()> {
+        Self::check_not_region_type(old)?;
         let mut new = old.clone();
         match action {
             TypeAction::AddValue { label, if_not_exists, .. } if old.position(label).is_some() => {
@@ -201,6 +212,7 @@ impl TableEdits<'_> {
 
     /// Adapts the tables of its database to the new name or schema of an enum.
     pub(super) fn move_enum(&mut self, new: &EnumDesc) -> Result<()> {
+        Self::check_not_region_type(new)?;
         if is_taken(self.snapshot, new.schema, &new.name) {
             return Err(duplicate_type(&new.name));
         }
@@ -238,6 +250,9 @@ impl TableEdits<'_> {
 
     /// Drops an enum. Without `cascade`, fails if a table or view that stays uses it.
     pub(super) fn drop_enum(&mut self, ty: &EnumDesc, cascade: bool) -> Result<()> {
+        if self.snapshot.regions(ty.database).is_some() {
+            Self::check_not_region_type(ty)?;
+        }
         let object = format!("type {}", ty.ty());
         self.drop_uses_in_tables(ty, &object, cascade)?;
         self.drop_views_of(ty.id, &object, cascade)?;

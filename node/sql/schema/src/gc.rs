@@ -65,7 +65,8 @@ impl SchemaChanger {
         }
         let deleted = self.delete_listed_rows(stale).await;
         let collected = self.collect_temporary_schemas().await;
-        self.release_collected().await.and(deleted).and(collected)
+        let resumed = Box::pin(self.finish_stale_region_changes(stale)).await;
+        self.release_collected().await.and(deleted).and(collected).and(resumed)
     }
 
     /// Starts to delete the rows that were dropped at or after `since`, and leaves the rest to the

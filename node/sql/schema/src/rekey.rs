@@ -70,7 +70,9 @@ impl ZoneHandling<'_> {
         if let Some(placement) = self.placement {
             placement.apply(snapshot, new, &mut draft);
         }
-        draft.zones_after(snapshot)
+        let mut zones = draft.zones_after(snapshot)?;
+        zones.set_derived(snapshot.derived_zones(Some(new)));
+        Ok(zones)
     }
 }
 

@@ -50,6 +50,18 @@ impl Change {
         } else if paths.any(|path| snapshot.zones.source(&path) != NamedZone::Default.id()) {
             let record = Retained { whole_table: true, ..self.new_record(snapshot, table) };
             self.put_retained(&record);
+            // Derived configurations go with the descriptor.
+            for path in ZoneObject::table_and_subzones(table).map(|it| it.path()) {
+                let is_whole = path.id() == table.id && snapshot.zones.is_derived(table.database);
+                if is_whole || snapshot.zones.is_derived(path.id()) {
+                    let config = ZoneConfig {
+                        owner: None,
+                        global_reads: None,
+                        ..snapshot.zones.effective(&path)
+                    };
+                    self.put_zone(path.id(), &config);
+                }
+            }
         }
     }
 
@@ -96,7 +108,7 @@ impl Change {
         }
     }
 
-    fn new_record(&mut self, catalog: &CatalogData, table: &TableDesc) -> Retained {
+    pub(super) fn new_record(&mut self, catalog: &CatalogData, table: &TableDesc) -> Retained {
         let database_name =
             catalog.database_of(table).map(|it| it.name.clone()).unwrap_or_default();
         Retained::new(self.take_id(), table, database_name)
@@ -240,7 +252,7 @@ impl SchemaChanger {
 
 /// A wait for the ranges of new keys to reach the nodes that their partitions allow. They are still
 /// empty, so they move quickly.
-struct PlacementWait {
+pub(super) struct PlacementWait {
     table: u64,
     configs: SpanConfigs,
     /// The spans that are not in place, each with its partition.
@@ -257,11 +269,39 @@ impl PlacementWait {
             .unwrap_or_default();
         left.retain(|(_, partition)| partition.nearest_configured(catalog).partition().is_some());
         left.extend(catalog.table_by_id(table).into_iter().flat_map(|it| it.planned_index_zones()));
+        let rewrite = catalog.table_by_id(table).and_then(|it| it.elements.rewrite.as_ref());
+        let layout = rewrite.and_then(|it| it.layout().ok());
+        if let Some(layout) = layout.filter(|it| it.primary.partitioning.partitions.is_empty()) {
+            let indexes = layout.elements.indexes.iter().map(|it| it.id).chain([layout.primary.id]);
+            left.extend(
+                indexes.map(|id| {
+                    (layout::index_span(table, id), ZoneObject::Index(Arc::clone(&layout)))
+                }),
+            );
+        }
+        Self::of_spans(node, catalog, table, left)
+    }
+
+    /// Creates a wait for some spans of a table.
+    pub(super) fn of_spans(
+        node: &NodeRuntime,
+        catalog: &CatalogData,
+        table: u64,
+        left: Vec<(Span, ZoneObject)>,
+    ) -> Self {
         Self { table, configs: catalog.span_configs(), left, progressed: node.clock.wall_nanos() }
     }
 
+    /// Waits until the spans are in place.
+    pub(super) async fn run(mut self, node: &NodeRuntime) -> Result<()> {
+        while !self.is_done(node).await? {
+            node.catalog().pause(self.progressed).await;
+        }
+        Ok(())
+    }
+
     /// Checks once. Fails with 55P03 if nothing has moved for `placement_wait`.
-    async fn is_done(&mut self, node: &NodeRuntime) -> Result<bool> {
+    pub(super) async fn is_done(&mut self, node: &NodeRuntime) -> Result<bool> {
         let Some(peers) = node.peers().filter(|_| !self.left.is_empty()) else { return Ok(true) };
         let (ranges, stores) =
             (ranges::load(node, &layout::table_span(self.table), false).await?, peers.stores());
@@ -303,10 +343,11 @@ pub fn is_placed(
 }
 
 fn not_placed_error(object: &ZoneObject) -> SqlError {
+    let partition = object.partition().map(|it| format!("partition \"{}\" of ", it.name));
     let (partition, table) =
-        (object.partition().map_or("", |it| &it.name), object.table().map_or("", |it| &it.name));
+        (partition.unwrap_or_default(), object.table().map_or("", |it| &it.name));
     let message = format!(
-        "the ranges for partition \"{partition}\" of table \"{table}\" have not reached the nodes \
+        "the ranges for {partition}table \"{table}\" have not reached the nodes \
          that its constraints allow"
     );
     SqlError::new(SqlState::LOCK_NOT_AVAILABLE, message)

@@ -76,7 +76,7 @@ impl SchemaChanger {
         .await
     }
 
-    fn begin_rewrite(
+    pub(super) fn begin_rewrite(
         &self,
         edits: &mut TableEdits<'_>,
         old: &TableDesc,
@@ -112,8 +112,12 @@ impl SchemaChanger {
             if copies {
                 edits.change.retain_copy_target(snapshot, &mut table, &layout, placement)?;
             }
-            let state =
-                if copies { self.first_index_state(&layout) } else { IndexState::WriteOnly };
+            let state = match copies {
+                // The new keys follow those of the last region, and may be in its range.
+                true if old.is_regional_by_row() => IndexState::Planned,
+                true => self.first_index_state(&layout),
+                false => IndexState::WriteOnly,
+            };
             let repartitions = placement.is_some();
             table.elements.rewrite = Some(Rewrite {
                 layout: layout.encode(),

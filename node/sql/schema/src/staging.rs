@@ -15,7 +15,9 @@ use crdb_value::{Result, SqlError};
 use super::TxnChanger;
 use super::change::{Change, Decision};
 use super::deadlock::DeadlockCheck;
+use super::elements::step_planned;
 use super::locks::borrowed;
+use super::regions::has_region_partitions;
 
 /// Returns the error for a change that would have to move replicas first.
 fn placement_error() -> SqlError {
@@ -65,7 +67,7 @@ impl TxnChanger<'_> {
         let (started, mut check) = (self.txn.node.clock.wall_nanos(), DeadlockCheck::default());
         loop {
             let snapshot = self.txn.pin().await?;
-            let (change, value) = match decide(&snapshot, self.txn.node.clock.wall_nanos())? {
+            let (mut change, value) = match decide(&snapshot, self.txn.node.clock.wall_nanos())? {
                 Decision::Done(value) => return Ok(value),
                 Decision::Publish(change, value) => (change, value),
                 Decision::Wait => {
@@ -82,6 +84,9 @@ impl TxnChanger<'_> {
                     continue;
                 }
             };
+            if change.changed_keys().zones {
+                change.omit_region_zones(&snapshot)?;
+            }
             if change.changed_keys().zones {
                 return Err(placement_error());
             }
@@ -132,10 +137,12 @@ impl TxnChanger<'_> {
         if table.state == DescState::Offline {
             return Err(SqlError::internal("a transaction took a table offline"));
         }
-        if table.elements.states().any(|state| state == IndexState::Planned) {
+        let is_planned = table.elements.states().any(|state| state == IndexState::Planned);
+        if is_planned && !has_region_partitions(table) {
             return Err(placement_error());
-        }
-        if table.state == DescState::Public && table.elements.needs_row_pass() {
+        } else if is_planned {
+            Box::pin(self.place_planned(table)).await?;
+        } else if table.state == DescState::Public && table.elements.needs_row_pass() {
             let catalog = self.txn.pin().await?.data();
             self.schema.process_rows_in(loan, &catalog, table).await?;
         }
@@ -153,6 +160,7 @@ impl TxnChanger<'_> {
                     return Ok(Decision::Publish(change, ()));
                 }
                 DescState::Creating | DescState::Offline => new.state = DescState::Public,
+                DescState::Public if is_planned => step_planned(&mut new.elements),
                 DescState::Public => {
                     change.step_table(snapshot, &mut new, false, None)?;
                     if !new.elements.is_changing() {

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crdb_keys::layout;
+use crdb_allocator::{SpanConfig, StoreInfo};
+use crdb_keys::{NodeId, layout};
 use crdb_liveness::{LivenessRecord, Membership};
 use crdb_proto::kv::NodeDescriptor;
+use crdb_sql_catalog::REGION;
 use crdb_sql_runtime::kv::{Batch, sql};
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfig;
@@ -12,8 +14,6 @@ use prost::Message as _;
 
 use super::SchemaChanger;
 
-/// The locality tier that names a region.
-pub const REGION: &str = "region";
 /// The locality tiers that name an availability zone.
 const ZONES: [&str; 3] = ["zone", "az", "availability-zone"];
 
@@ -42,6 +42,24 @@ impl Topology {
             }
         }
         regions
+    }
+
+    /// Returns the numbers of nodes and of zones in a region. A node without a zone counts as one.
+    pub(crate) fn size_of(&self, region: &str) -> (usize, usize) {
+        let nodes = || self.members().filter(|node| tier(node, REGION) == Some(region));
+        let zones =
+            nodes().map(|node| ZONES.iter().find_map(|key| tier(node, key)).ok_or(node.node_id));
+        (nodes().count(), BTreeSet::from_iter(zones).len())
+    }
+
+    /// Returns the number of regions in which `config` allows a voter on some node.
+    pub(crate) fn regions_with_voters(&self, config: &SpanConfig) -> usize {
+        let allowed = self.members().filter(|node| {
+            let locality =
+                node.locality.iter().map(|it| (it.key.clone(), it.value.clone())).collect();
+            config.allows_voter(&StoreInfo { locality, ..StoreInfo::empty(NodeId(node.node_id)) })
+        });
+        BTreeSet::from_iter(allowed.filter_map(|node| tier(node, REGION))).len()
     }
 
     /// The regions of all nodes, including decommissioned ones, which may return.

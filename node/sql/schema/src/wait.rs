@@ -7,11 +7,14 @@
 //!
 //! A statement that has ended may have left a batch in flight. So when all nodes are cleared, the
 //! wait raises the catalog version fence in the ranges of the tables, which refuse such a batch.
+//!
+//! A node in an isolated region runs statements after its record has expired. Only the fence stops
+//! them, so the wait lasts until every range has it, or until the time that the record allows.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use crdb_keys::{NodeId, layout};
+use crdb_keys::{NodeId, Timestamp, layout};
 use crdb_kv::{SendError, Txn};
 use crdb_liveness::{LivenessRecord, RECORD_VALIDITY};
 use crdb_proto::kv::FenceRequest;
@@ -31,6 +34,8 @@ pub struct CatalogWait {
     cleared: BTreeSet<NodeId>,
     /// A version below which no live node uses any table, as of the last check.
     floor: u64,
+    /// The time until which a node with an expired record may use an older version.
+    isolated_until: Timestamp,
 }
 
 impl CatalogWait {
@@ -40,6 +45,7 @@ impl CatalogWait {
             query: CatalogUsersQuery { version, ..Default::default() },
             cleared: BTreeSet::new(),
             floor: 0,
+            isolated_until: Timestamp::ZERO,
         }
     }
 
@@ -66,29 +72,31 @@ impl CatalogWait {
     /// the fence.
     pub(super) async fn blockers(&mut self, node: &NodeRuntime) -> Result<Vec<String>> {
         let blockers = self.users(node).await?;
-        if blockers.is_empty() {
-            Box::pin(self.raise_fence(node, Bytes::new())).await?;
+        if !blockers.is_empty() {
+            return Ok(blockers);
         }
-        Ok(blockers)
+        Ok(Vec::from_iter(Box::pin(self.raise_fence(node, Bytes::new())).await?))
     }
 
     /// Raises the fence once `kv` is the only user left, and lets `kv` pass it. Its writes must be
     /// flushed, so that it has no one-phase commit that could pass later.
     pub(super) async fn fence_others(mut self, node: &NodeRuntime, kv: &mut Txn) -> Result<()> {
-        self.floor = nodes_behind(node, self.query.version).await?.1;
+        self.read_liveness(node).await?;
         for table in self.query.used_tables.iter().chain(&self.query.written_tables) {
             kv.catalog_versions().pass_fence(*table, self.query.version);
         }
-        Box::pin(self.raise_fence(node, kv.meta().id.clone())).await
+        let blocker = Box::pin(self.raise_fence(node, kv.meta().id.clone())).await?;
+        blocker.map_or(Ok(()), |it| Err(waiting_error(&[it])))
     }
 
     /// Makes sure that no older write to the tables commits any more, except by `exempt_txn`.
-    async fn raise_fence(&self, node: &NodeRuntime, exempt_txn: Bytes) -> Result<()> {
+    /// Otherwise describes the isolated region that prevents it.
+    async fn raise_fence(&self, node: &NodeRuntime, exempt_txn: Bytes) -> Result<Option<String>> {
         let used: BTreeSet<u64> = self.query.used_tables.iter().copied().collect();
         let written = self.query.written_tables.iter().copied().filter(|it| !used.contains(it));
         let written: BTreeSet<u64> = written.collect();
         if (used.is_empty() && written.is_empty()) || !has_fences(node).await? {
-            return Ok(());
+            return Ok(None);
         }
         let started = node.clock.wall_nanos();
         let (version, floor) = (self.query.version, self.floor);
@@ -100,6 +108,9 @@ impl CatalogWait {
                 if !matches!(error, SendError::Unavailable { .. } | SendError::Ambiguous { .. }) {
                     return sql(Err(error));
                 }
+                if node.clock.now() <= self.isolated_until {
+                    return Ok(Some(format!("an isolated region ({error})")));
+                }
                 // An unavailable range must not prevent DROP or TRUNCATE of its table.
                 let deadlines = RECORD_VALIDITY + 2 * node.clock.max_offset();
                 if node.catalog().elapsed_since(started) > deadlines {
@@ -109,13 +120,38 @@ impl CatalogWait {
                 node.catalog().pause(started).await;
             }
         }
-        Ok(())
+        Ok(None)
+    }
+
+    /// Lists the nodes whose liveness records show an older version in use. A node is ignored once
+    /// its record has been expired for longer than the maximum clock offset.
+    async fn read_liveness(&mut self, node: &NodeRuntime) -> Result<Vec<NodeId>> {
+        let mut batch = Batch::new();
+        batch.scan(&layout::liveness_record_span(), 0, 0, false);
+        let rows = sql(node.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
+        let (now, offset) = (node.clock.now(), crdb_keys::nanos(node.clock.max_offset()));
+        let mut behind = Vec::new();
+        (self.floor, self.isolated_until) = (self.query.version, Timestamp::ZERO);
+        for row in rows {
+            let record = LivenessRecord::decode(&row.value)
+                .map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))?;
+            if record.min_catalog_version_in_use >= self.query.version {
+                continue;
+            }
+            if now <= record.expiration.add_nanos(offset) {
+                behind.push(record.node);
+                self.floor = self.floor.min(record.min_catalog_version_in_use);
+            } else if record.removed().is_none() {
+                self.isolated_until =
+                    self.isolated_until.max(record.serves_until().add_nanos(offset));
+            }
+        }
+        Ok(behind)
     }
 
     /// Like [`Self::blockers`], but never raises the fence.
     pub(super) async fn users(&mut self, node: &NodeRuntime) -> Result<Vec<String>> {
-        let (mut behind, floor) = nodes_behind(node, self.query.version).await?;
-        self.floor = floor;
+        let mut behind = self.read_liveness(node).await?;
         behind.retain(|id| !self.cleared.contains(id));
         let query = &self.query;
         let ask = async |id: NodeId| match node.peers() {
@@ -191,25 +227,4 @@ async fn has_fences(node: &NodeRuntime) -> Result<bool> {
     let stored = sql(node.kv.send(batch, None, None).await)?.value(0)?;
     let stored = stored.and_then(|it| std::str::from_utf8(&it).ok()?.parse::<Version>().ok());
     Ok(stored >= Some(Version::V0_2))
-}
-
-/// Lists the nodes whose liveness records show a version before `version` in use, and returns
-/// the oldest of these versions. A node is ignored once its record has been expired for longer
-/// than the maximum clock offset.
-async fn nodes_behind(node: &NodeRuntime, version: u64) -> Result<(Vec<NodeId>, u64)> {
-    let mut batch = Batch::new();
-    batch.scan(&layout::liveness_record_span(), 0, 0, false);
-    let rows = sql(node.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
-    let (now, offset) = (node.clock.now(), crdb_keys::nanos(node.clock.max_offset()));
-    let (mut behind, mut floor) = (Vec::new(), version);
-    for row in rows {
-        let record = LivenessRecord::decode(&row.value)
-            .map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))?;
-        if now <= record.expiration.add_nanos(offset) && record.min_catalog_version_in_use < version
-        {
-            behind.push(record.node);
-            floor = floor.min(record.min_catalog_version_in_use);
-        }
-    }
-    Ok((behind, floor))
 }

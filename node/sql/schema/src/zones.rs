@@ -7,7 +7,7 @@
 use crdb_keys::layout;
 use crdb_proto::kv::NodeDescriptor;
 use crdb_settings::Version;
-use crdb_sql_catalog::{ZoneName, ZoneObject, zone_error};
+use crdb_sql_catalog::{CatalogData, ZoneName, ZoneObject, zone_error};
 use crdb_sql_runtime::audit::AuditEvent;
 use crdb_sql_runtime::kv::{Batch, sql};
 use crdb_value::{Result, SqlError, SqlState};
@@ -28,6 +28,24 @@ pub struct ZoneReport {
     pub stored: bool,
     /// The effective configuration, including inherited fields.
     pub whole: ZoneConfig,
+}
+
+/// Fails if `config` would place an object that the regions of its database place.
+fn check_not_derived(
+    catalog: &CatalogData,
+    object: &ZoneObject,
+    config: &ZoneConfig,
+) -> Result<()> {
+    let database = object.table().map_or(object.path().id(), |it| it.database);
+    let is_region = object.partition().is_some() && catalog.zones.is_derived(object.path().id());
+    if !is_region && (catalog.regions(database).is_none() || !config.sets_placement()) {
+        return Ok(());
+    }
+    let message = format!("the regions of its database place {}", object.qualified_name(catalog));
+    Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message).with_hint(
+        "Change the regions or the locality instead. Range sizes and gc.ttlseconds can be set for \
+         the database or a table.",
+    ))
 }
 
 impl SchemaChanger {
@@ -82,6 +100,7 @@ impl SchemaChanger {
         let placement = self.node.require_version(Version::PLACEMENT, features).await;
         let alternatives =
             self.node.require_version(Version::V0_2, "alternatives in constraints").await;
+        let global_reads = self.node.require_version(Version::V0_2, "global reads").await;
         let range_max_bytes_min =
             i64::try_from(self.node.limits.range_max_bytes_min).unwrap_or(i64::MAX);
         let rules = Rules { range_max_bytes_min, localities: self.node_localities().await? };
@@ -91,15 +110,21 @@ impl SchemaChanger {
                 is_changed = false;
                 object.check(snapshot)?;
                 let zones = &snapshot.zones;
-                let stored = zones.stored().find(|(id, _)| *id == path.id()).map(|(_, it)| it);
+                let stored = zones.record(path.id());
                 let changed = zones.change(&path, change, &rules).map_err(zone_error)?;
                 let config = match author.mark(&object.qualified_name(snapshot), stored, changed)? {
                     ChangeOutcome::Nothing(known) => return Ok(Decision::Done(known)),
                     ChangeOutcome::Store(config) => Some(config),
                     ChangeOutcome::Remove => None,
                 };
-                if config.as_ref().is_some_and(ZoneConfig::has_alternatives) {
-                    alternatives.clone()?;
+                if let Some(config) = &config {
+                    check_not_derived(snapshot, object, config)?;
+                    if config.has_alternatives() {
+                        alternatives.clone()?;
+                    }
+                    if config.global_reads == Some(true) {
+                        global_reads.clone()?;
+                    }
                 }
                 let mut change = Change::new(snapshot);
                 match &config {

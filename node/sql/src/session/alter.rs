@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crdb_settings::Version;
-use crdb_sql_catalog::{Need, Object, TableName, undefined_table};
-use crdb_sql_plan::analyze::{display_name, new_name};
+use crdb_sql_catalog::{Access, Need, Object, TableName, undefined_table};
+use crdb_sql_plan::analyze::{display_name, missing_region_column, new_name};
 use crdb_sql_schema::Renamed;
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{
@@ -81,6 +81,37 @@ impl Session {
         if commits {
             self.commit(source.cancel).await?;
         }
+        Ok(notices)
+    }
+
+    /// Runs an ALTER TABLE that changes its locality, and returns the notices. A hidden region
+    /// column is added first, and stays if the rest fails.
+    pub(super) async fn alter_locality(
+        &mut self,
+        alter: &ast::AlterLocality,
+        source: Source<'_>,
+    ) -> Result<Vec<String>> {
+        let node = Arc::clone(&self.services);
+        let (name, exists) = self.altered_name(&alter.table, alter.if_exists).await?;
+        let mut notices = skipped(&name, exists);
+        if !exists {
+            return Ok(notices);
+        }
+        let catalog = self.begin_statement().await?.data();
+        if let ast::LocalityChange::Set(locality) = &alter.change
+            && let Some(table) = catalog.table(name.schema, &name.name).filter(|it| !it.is_view())
+        {
+            let table = table.check(&self.info.env.rights, Access::Owner)?;
+            let actions = missing_region_column(&catalog, table, locality)?;
+            if !actions.is_empty() {
+                notices = node
+                    .schema
+                    .run_actions(&self.schema_statement(source), &name, &actions)
+                    .await?;
+            }
+        }
+        let statement = self.schema_statement(source);
+        notices.extend(node.schema.alter_locality(&statement, &name, &alter.change).await?);
         Ok(notices)
     }
 

@@ -2,9 +2,15 @@
 //!
 //! A historical statement is analyzed with the catalog of that time (`catalog_cache::history`). It
 //! can read a table that was dropped since, but not one that was created since.
+//!
+//! A bounded-staleness read negotiates its timestamp by starting over: a replica that cannot serve
+//! its keys without waiting names the newest timestamp at which it can.
 
 use crdb_keys::{Timestamp, nanos};
-use crdb_kv::AsOf;
+use crdb_kv::{AsOf, StalenessBound};
+use crdb_settings::{
+    CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL, CLOSED_TIMESTAMP_TARGET, CLUSTER_VERSION, Version,
+};
 use crdb_sql_expr::func::FOLLOWER_READ_LAG;
 use crdb_sql_plan::analyze::eval_constant;
 use crdb_sqlfront::ast::{Expr, FunctionArgs, Literal, Statement};
@@ -34,6 +40,9 @@ impl Session {
     /// the catalog for preparing the statement.
     pub(super) async fn prepared_as_of(&mut self, statement: &Statement) -> Result<Option<AsOf>> {
         if let Some(as_of) = self.txn_as_of() {
+            return Ok(Some(as_of));
+        }
+        if let Some((as_of, _)) = self.bounded_staleness(statement).await? {
             return Ok(Some(as_of));
         }
         let as_of = self.statement_as_of(statement).await?;
@@ -73,33 +82,72 @@ impl Session {
         Ok(())
     }
 
-    /// Evaluates an AS OF SYSTEM TIME expression.
+    /// Evaluates an AS OF SYSTEM TIME expression to a fixed timestamp.
     pub(super) async fn as_of(&mut self, e: &Expr) -> Result<AsOf> {
         let now = self.info.node.clock.now();
         let follower = Timestamp::new(now.wall_nanos.saturating_sub(nanos(FOLLOWER_READ_LAG)), 0);
-        let (timestamp, nearest) = match function(e) {
-            Some(("follower_read_timestamp", [])) => (follower, true),
-            // Use the follower read timestamp unless it is staler than the bound. The timestamp is
-            // not negotiated with a lagging replica; the leaseholder serves the read instead.
-            Some((name @ ("with_max_staleness" | "with_min_timestamp"), [bound, rest @ ..])) => {
-                if !matches!(rest, [] | [Expr::Literal(Literal::Bool(false), _)]) {
-                    return Err(SqlError::unsupported(format!("{name} with nearest_only"))
-                        .with_hint(
-                            "Without it, the leaseholder serves the read if no nearer replica can.",
-                        )
-                        .with_position(e.pos().0));
-                }
-                let bound = self.evaluate_timestamp(bound, now, true).await?;
-                (follower.max(bound), true)
+        let (timestamp, nearest) = match (function(e), self.staleness_bound(e).await?) {
+            (Some(("follower_read_timestamp", [])), _) => (follower, true),
+            (_, Some(bound)) if bound.nearest_only => {
+                return Err(SqlError::unsupported("nearest_only outside of a single SELECT")
+                    .with_hint("Send the statement alone, outside of a transaction.")
+                    .with_position(e.pos().0));
             }
+            // Without a chance to start over, the leaseholder serves what a replica cannot.
+            (_, Some(bound)) => (follower.max(bound.oldest), true),
             _ => (self.evaluate_timestamp(e, now, false).await?, false),
         };
-        if timestamp > now {
+        if timestamp > self.info.node.clock.now() {
             return Err(invalid("cannot specify timestamp in the future"));
         }
         // Any replica can serve a timestamp this old.
         let nearest = nearest || timestamp <= follower;
         Ok(AsOf { timestamp, nearest })
+    }
+
+    /// Evaluates `with_max_staleness` or `with_min_timestamp`. Returns `None` for anything else.
+    async fn staleness_bound(&mut self, e: &Expr) -> Result<Option<StalenessBound>> {
+        let Some((name @ ("with_max_staleness" | "with_min_timestamp"), [bound, rest @ ..])) =
+            function(e)
+        else {
+            return Ok(None);
+        };
+        let nearest_only = match rest {
+            [] => false,
+            [Expr::Literal(Literal::Bool(value), _)] => *value,
+            _ => {
+                return Err(invalid(format!(
+                    "the second argument of {name} must be true or false"
+                )));
+            }
+        };
+        let now = self.info.node.clock.now();
+        let oldest = self.evaluate_timestamp(bound, now, true).await?;
+        if oldest > now {
+            return Err(invalid("cannot specify timestamp in the future"));
+        }
+        Ok(Some(StalenessBound { oldest, nearest_only }))
+    }
+
+    /// Returns the first timestamp to try and the bound, if the statement is a bounded-staleness
+    /// read. That timestamp is the newest that replicas usually have closed.
+    pub(super) async fn bounded_staleness(
+        &mut self,
+        statement: &Statement,
+    ) -> Result<Option<(AsOf, StalenessBound)>> {
+        let Statement::Query(query) = statement else { return Ok(None) };
+        let Some(e) = &query.as_of else { return Ok(None) };
+        let Some(bound) = self.staleness_bound(e).await? else { return Ok(None) };
+        let node = &self.info.node;
+        if bound.nearest_only {
+            node.require_version(Version::V0_2, "reads with nearest_only").await?;
+        } else if node.settings.get(CLUSTER_VERSION) < Version::V0_2 {
+            return Ok(None);
+        }
+        let lag = node.settings.get(CLOSED_TIMESTAMP_TARGET)
+            + node.settings.get(CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL) * 2;
+        let closed = Timestamp::new(node.clock.wall_nanos().saturating_sub(nanos(lag)), 0);
+        Ok(Some((AsOf { timestamp: closed.max(bound.oldest), nearest: true }, bound)))
     }
 
     /// Evaluates a timestamp, or an interval relative to `now`. With `ago`, a positive interval

@@ -11,7 +11,7 @@ use crdb_sql_plan::analyze::{
     with_primary_key,
 };
 use crdb_sql_runtime::catalog_cache::Snapshot;
-use crdb_sql_schema::{Analysis, ElementName, SchemaStatement, resolve_role};
+use crdb_sql_schema::{Analysis, ElementName, SchemaChanger, SchemaStatement, resolve_role};
 use crdb_sqlfront::ast::{DropBehavior, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, SqlError, SqlState};
@@ -120,6 +120,7 @@ impl Session {
                 if alter.of.index.is_some() { "ALTER INDEX" } else { "ALTER TABLE" },
                 self.repartition(alter, source).await,
             ),
+            Statement::AlterLocality(it) => ("ALTER TABLE", self.alter_locality(it, source).await),
             Statement::CreateSequence(create) => {
                 ("CREATE SEQUENCE", node.schema.create_sequence(&self.info, create).await)
             }
@@ -157,6 +158,9 @@ impl Session {
             Statement::DropDatabase(drop) => ("DROP DATABASE", self.drop_database(drop).await),
             Statement::SetDatabaseDefault(set) => {
                 ("ALTER DATABASE", self.set_database_default(set).await)
+            }
+            Statement::AlterRegions(it) => {
+                ("ALTER DATABASE", node.schema.alter_regions(&self.info, it).await)
             }
             Statement::RenameDatabase(it) => {
                 ("ALTER DATABASE", node.schema.rename_database(&self.info, it).await)
@@ -286,9 +290,20 @@ impl Session {
             let owner = resolve_role(env, &snapshot.roles, &rights, spec)?;
             rights.check(&[Need::Member(owner)]).map(|()| owner)
         };
+        let schema = &self.services.schema;
+        let topology = match create.regions.is_empty() {
+            true => None,
+            false => Some(schema.topology_for_regions().await?),
+        };
+        let plan = |snapshot: &Snapshot| {
+            let (owner, rights) = (owner(snapshot)?, self.info.rights_at(snapshot));
+            let regions = topology
+                .as_ref()
+                .map(|it| SchemaChanger::new_regions((snapshot, &rights), it, &create.regions));
+            Ok((owner, regions.transpose()?))
+        };
         self.info.effects.mark_published();
-        let created =
-            self.services.schema.create_database(name, create.if_not_exists, &owner).await?;
+        let created = schema.create_database(name, create.if_not_exists, &plan).await?;
         Ok(Vec::from_iter(match &create.owner {
             _ if !created => Some(format!("database \"{name}\" already exists, skipping")),
             Some(owner) if named.is_none() => {

@@ -195,6 +195,15 @@ impl Session {
 
     pub(super) async fn run_planned(&mut self, request: Request<'_>) -> Result<Execution> {
         let Request { prepared, params, cancel, last, buffer, .. } = request;
+        if last
+            && self.txn.is_none()
+            && !prepared.plan().tables.has_nested
+            && let Some((as_of, bound)) = self.bounded_staleness(&prepared.parsed.statement).await?
+        {
+            return self
+                .run_autocommit(prepared, params, cancel, (Some(as_of), Some(bound)), buffer)
+                .await;
+        }
         let mut as_of = self.statement_as_of(&prepared.parsed.statement).await?;
         if self.txn.is_none() {
             let plan = prepared.plan();
@@ -206,7 +215,7 @@ impl Session {
             // An autocommit statement would skip the ON COMMIT actions of temporary tables.
             let writes = || plan.tables.uses.iter().any(|it| it.writes);
             if is_alone && !(self.has_commit_actions && writes()) {
-                return self.run_autocommit(prepared, params, cancel, as_of, buffer).await;
+                return self.run_autocommit(prepared, params, cancel, (as_of, None), buffer).await;
             }
             self.open(self.defaults, false);
         }

@@ -77,7 +77,8 @@ impl OpenResult {
             self.held_bytes -= batch.bytes;
             return Ok(Some(batch));
         }
-        let (mut batch, limits) = (RowBatch { rows: Vec::new(), bytes: 0 }, &self.node.limits);
+        let (mut batch, limits) =
+            (RowBatch { rows: Vec::new(), bytes: 0, is_foreign: false }, &self.node.limits);
         while batch.rows.len() < limits.batch_rows
             && batch.bytes < limits.batch_bytes.min(spill_allowance(limits))
             && let Some(entry) = self.spilled.next().await?
@@ -124,9 +125,12 @@ impl OpenResult {
                 Ok(Some(batch)) => batch,
                 end => break end.err(),
             };
-            if writer.is_empty() && self.try_hold(batch.bytes)? {
+            if writer.is_empty() && self.try_hold(&batch)? {
                 self.held.push_back(batch);
                 continue;
+            }
+            if batch.is_foreign {
+                return Err(crdb_sql_exec::foreign_spill_error());
             }
             for row in batch.rows {
                 writer.push(&temp, 0, &row).await?;
@@ -138,10 +142,10 @@ impl OpenResult {
     }
 
     /// Reserves memory for a batch, or returns false if it should spill.
-    fn try_hold(&mut self, bytes: usize) -> Result<bool> {
-        let held = self.held_bytes + bytes;
+    fn try_hold(&mut self, batch: &RowBatch) -> Result<bool> {
+        let held = self.held_bytes + batch.bytes;
         let total = held + self.out_bytes;
-        if !self.node.temp.is_enabled() {
+        if !self.node.temp.is_enabled() || batch.is_foreign {
             self.memory.resize_to(total)?;
         } else if held > self.node.limits.spill_bytes || !self.memory.try_resize_to(total) {
             return Ok(false);

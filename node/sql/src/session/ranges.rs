@@ -92,10 +92,11 @@ impl Session {
         let prepared = self.try_prepare(&Arc::new(parsed), &oids).await?;
         let columns = prepared.columns.clone().unwrap_or_default();
         let all = usize::MAX;
-        let result = Box::pin(self.run_autocommit(&prepared, params.values, cancel, None, all))
-            .await
-            .inspect_err(|error| self.audit_failed_plan(error, &prepared))?
-            .into_complete()?;
+        let result =
+            Box::pin(self.run_autocommit(&prepared, params.values, cancel, (None, None), all))
+                .await
+                .inspect_err(|error| self.audit_failed_plan(error, &prepared))?
+                .into_complete()?;
         // The query may have slept through a revocation.
         self.refresh_rights().await?;
         Ok((columns, result.rows))

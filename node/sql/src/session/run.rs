@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use crdb_kv::AsOf;
+use crdb_kv::{AsOf, StalenessBound};
 use crdb_proto::kv::Isolation;
 use crdb_sql_catalog::denied;
 use crdb_sql_plan::physical::{CachedPlan, Plan, PlanTables, Prepared, StatementPlan};
@@ -28,17 +28,17 @@ impl Session {
         prepared: &Prepared,
         params: &[Datum],
         cancel: &CancelFlag,
-        as_of: Option<AsOf>,
+        (mut as_of, bound): (Option<AsOf>, Option<StalenessBound>),
         buffer: usize,
     ) -> Result<Execution> {
         let mut retries = RetryState::default();
         self.set_transaction_time(None);
         let mut modes = self.effective_isolation(self.defaults);
-        modes.as_of = as_of;
         modes.read_only |= as_of.is_some();
-        self.info.env.txn.read_timestamp = as_of.map(|as_of| as_of.timestamp);
         self.info.env.txn.read_only = modes.read_only;
         loop {
+            modes.as_of = as_of;
+            self.info.env.txn.read_timestamp = as_of.map(|as_of| as_of.timestamp);
             cancel.check()?;
             let (snapshot, plan) = self.plan_of(prepared, params, cancel, as_of).await?;
             self.check_read_only(&plan.statement, modes.read_only, as_of)?;
@@ -46,6 +46,7 @@ impl Session {
             drop(snapshot);
             let mut kv = self.info.node.txns.begin(modes.options(true));
             pin.bind(&mut kv);
+            kv.set_staleness_bound(bound);
             kv.report_release(&self.releases);
             self.info.effects.locks.bind(&mut kv);
             kv.set_lock_timeout(self.write_lock_timeout());
@@ -73,6 +74,11 @@ impl Session {
                     result.columns.clone_from(&prepared.columns);
                     // The client is about to see rows, so no automatic retry is possible from here
                     // on.
+                    if let Some(kv) =
+                        kv_slot.as_mut().filter(|_| bound.is_some_and(|it| !it.nearest_only))
+                    {
+                        kv.set_staleness_bound(None);
+                    }
                     self.open(modes, false);
                     self.open_transaction()?.adopt_autocommit_txn(kv_slot, pin, &plan.tables.uses);
                     let rest = self.register_result(left, text_of(prepared))?;
@@ -85,6 +91,14 @@ impl Session {
             }
             drop(pin);
             self.info.report_stale_tables(false);
+            let resolved = kv_slot.as_ref().and_then(crdb_kv::Txn::resolved_timestamp);
+            // Each attempt is older than the one before, and as old as one replica or intent.
+            if let Some(timestamp) =
+                resolved.filter(|it| bound.is_some_and(|bound| *it >= bound.oldest))
+            {
+                as_of = Some(AsOf { timestamp, nearest: true });
+                continue;
+            }
             if !is_retryable(&error) {
                 return Err(error);
             }
@@ -323,6 +337,9 @@ impl Session {
                 let is_blocked = |version: &u64| {
                     self.txn.as_ref().is_some_and(|open| open.blocks_change(&snapshot, *version))
                 };
+                if self.txn.is_some() {
+                    crdb_sql_schema::check_placed(&snapshot, &plan.statement)?;
+                }
                 if let Some(table) = plan.tables.creating.filter(|table| created != Some(*table)) {
                     drop(snapshot);
                     Box::pin(self.services.schema.wait_for_creation(

@@ -26,6 +26,7 @@ fn is_never_transactional(statement: &Statement) -> bool {
             | Statement::DropDatabase(_)
             | Statement::SetClusterSetting { .. }
             | Statement::Repartition(_)
+            | Statement::AlterRegions(_)
             | Statement::ConfigureZone(_)
             | Statement::SplitAt(_)
             | Statement::UnsplitAt(_)

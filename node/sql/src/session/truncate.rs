@@ -32,7 +32,7 @@ struct Targets {
 fn has_subzones(catalog: &CatalogData, tables: &[Arc<TableDesc>]) -> bool {
     tables.iter().flat_map(ZoneObject::table_and_subzones).any(|it| {
         matches!(it, ZoneObject::Partition(..) | ZoneObject::SecondaryIndex(..))
-            && catalog.zones.is_stored(it.path().id())
+            && catalog.zones.is_configured(it.path().id())
     })
 }
 

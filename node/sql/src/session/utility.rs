@@ -361,6 +361,8 @@ pub(super) fn schema_change(statement: &Statement) -> Option<&'static str> {
         Statement::SetClusterSetting { .. } => "SET CLUSTER SETTING",
         Statement::AddPrimaryKey(_) => "ALTER TABLE ... ADD PRIMARY KEY",
         Statement::Repartition(_) => "ALTER TABLE ... PARTITION BY",
+        Statement::AlterRegions(_) => "ALTER DATABASE ... REGION",
+        Statement::AlterLocality(_) => "ALTER TABLE",
         Statement::ConfigureZone(_) => "ALTER ... CONFIGURE ZONE",
         Statement::SplitAt(_) => "ALTER TABLE ... SPLIT AT",
         Statement::UnsplitAt(_) => "ALTER TABLE ... UNSPLIT AT",

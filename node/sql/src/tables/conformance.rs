@@ -97,6 +97,13 @@ pub(super) const OF_CRDB_INTERNAL: &[VirtualTable] = &[
         ],
         rows: Rows::Reported(|node, _| rows(&node.schema, history).boxed()),
     },
+    VirtualTable {
+        schema: CRDB_INTERNAL,
+        name: "database_survival",
+        oid: 14_190,
+        columns: super::regions::SURVIVAL_COLUMNS,
+        rows: Rows::Reported(|node, _| super::regions::survival_rows(&node.schema).boxed()),
+    },
 ];
 
 /// Returns the rows that `of` builds for each zone, prefixed by the columns that identify the zone.

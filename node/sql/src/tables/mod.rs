@@ -30,6 +30,7 @@ mod policies;
 mod protections;
 pub(crate) mod range_columns;
 pub(crate) mod ranges;
+mod regions;
 mod registry;
 mod relations;
 mod roles;

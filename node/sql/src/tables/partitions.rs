@@ -6,8 +6,9 @@ use crdb_sql_catalog::partition::Partition;
 use crdb_sql_catalog::{CatalogData, TableDesc, ZoneObject};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sql_schema::SchemaChanger;
+use crdb_sqlfront::ast::REGION_CONSTRAINT_PARAMETER;
 use crdb_sqlfront::ast::RangesTarget;
-use crdb_value::names::quote_ident;
+use crdb_value::names::{quote_ident, quote_literal};
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
 use crate::tables::ranges::objects;
@@ -69,13 +70,22 @@ pub(super) async fn region_rows(schema: &SchemaChanger) -> Result<Vec<Row>> {
     Ok(rows.collect())
 }
 
-/// Returns the end of SHOW CREATE TABLE: the partitions, then the zone configurations.
+/// Returns the end of SHOW CREATE TABLE: the locality or partitions, then the zone configurations.
 pub(super) fn create_suffix(catalog: &CatalogData, table: &Arc<TableDesc>) -> String {
     let statement = |object: ZoneObject| {
-        let own = catalog.zones.own(object.path().id())?;
+        let own = catalog.zones.record(object.path().id())?;
         Some(format!(";\n{}", own.to_sql(&object.qualified_name(catalog))))
     };
     let zones: String = ZoneObject::table_and_subzones(table).filter_map(statement).collect();
+    let has_own_partitions =
+        !table.is_regional_by_row() && !table.primary.partitioning.partitions.is_empty();
+    if catalog.regions(table.database).is_some() && !has_own_partitions {
+        let key = table.elements.foreign_keys.iter().filter(|it| it.infers_region);
+        let with = key.map(|it| {
+            format!(" WITH ({REGION_CONSTRAINT_PARAMETER} = {})", quote_literal(&it.name))
+        });
+        return format!("{} LOCALITY {}{zones}", String::from_iter(with), table.locality_sql());
+    }
     let clause = partition_by(table, None, "");
     if !clause.is_empty() && zones.is_empty() {
         return clause + "\n-- Warning: Partitioned table with no zone configurations.";

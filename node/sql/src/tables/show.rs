@@ -111,6 +111,7 @@ pub(crate) fn show_columns(show: &ast::Show) -> Result<Vec<Column>> {
             columns(&partitions::COLUMNS)
         }
         ast::Show::Regions => columns(&partitions::REGION_COLUMNS),
+        ast::Show::DatabaseRegions(show) => columns(super::regions::columns(show)),
         ast::Show::Locality => columns(&[("locality", S::Text)]),
         ast::Show::Backup(show) => columns(backups::columns(show)),
         ast::Show::Jobs(_) => columns(&jobs::COLUMNS),
@@ -165,6 +166,9 @@ pub(crate) async fn show_rows(
         ast::Show::Backup(show) => backups::rows(&node.backups, info, show, params).boxed().await,
         ast::Show::Jobs(id) => jobs::rows(info, *id).await,
         ast::Show::Regions => partitions::region_rows(&node.schema).await,
+        ast::Show::DatabaseRegions(show) => {
+            super::regions::rows(&node.schema, (info, &catalog), show).boxed().await
+        }
         ast::Show::Locality => {
             let own = crdb_sql_runtime::ranges::localities(&info.node)
                 .await?
@@ -184,14 +188,10 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             .map(|db| {
                 let owner = snapshot.owner_name(Object::Database(db.id));
                 let owner = if db.name == "system" { "node" } else { &owner };
-                vec![
-                    text(db.name.as_str()),
-                    text(owner),
-                    Datum::Null,
-                    Datum::Null,
-                    Datum::array(S::Text, Vec::new()),
-                    Datum::Null,
-                ]
+                [text(db.name.as_str()), text(owner)]
+                    .into_iter()
+                    .chain(super::regions::summary(db))
+                    .collect()
             })
             .collect(),
         ast::Show::Schemas { database } => {
@@ -233,8 +233,9 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             vec![vec![text(display_name(table)), text(statement)]]
         }
         ast::Show::CreateDatabase { database } => {
-            database_id(snapshot, &database.value)?;
-            let statement = format!("CREATE DATABASE {}", quote_ident(&database.value));
+            let regions = snapshot.regions(database_id(snapshot, &database.value)?);
+            let clauses = regions.map(|it| it.clauses()).unwrap_or_default();
+            let statement = format!("CREATE DATABASE {}{clauses}", quote_ident(&database.value));
             vec![vec![text(database.value.as_str()), text(statement)]]
         }
         ast::Show::All => {
@@ -290,7 +291,9 @@ fn tables(
     let id = database_id(snapshot, database)?;
     if let Some(SchemaRef::BuiltIn(schema)) = schema {
         let listed = registry::all().filter(|t| t.schema == schema);
-        return Ok(listed.map(|t| table_row(schema, t.name, "table", Datum::Null, None)).collect());
+        return Ok(listed
+            .map(|t| table_row(schema, t.name, "table", Datum::Null, (None, None)))
+            .collect());
     }
     let tables =
         snapshot.tables(id).map(|t| (t.schema, &t.name, t.id, "table", estimated_rows(info, t)));
@@ -306,13 +309,23 @@ fn tables(
     all.sort_by_key(|it| (snapshot.schema_name(it.0), it.1));
     let rows = all.into_iter().map(|(schema, name, id, kind, rows)| {
         let owner = text(snapshot.owner_name(Object::Relation(id)));
-        table_row(snapshot.schema_name(schema), name, kind, owner, rows)
+        let table = snapshot.table_by_id(id).filter(|it| !it.is_view());
+        let locality =
+            table.filter(|it| snapshot.regions(it.database).is_some()).map(|it| it.locality_sql());
+        table_row(snapshot.schema_name(schema), name, kind, owner, (rows, locality))
     });
     Ok(rows.collect())
 }
 
-fn table_row(schema: &str, name: &str, kind: &str, owner: Datum, rows: Option<u64>) -> Row {
-    vec![text(schema), text(name), text(kind), owner, rows.map_or(Datum::Null, int), Datum::Null]
+fn table_row(
+    schema: &str,
+    name: &str,
+    kind: &str,
+    owner: Datum,
+    (rows, locality): (Option<u64>, Option<String>),
+) -> Row {
+    let (rows, locality) = (rows.map_or(Datum::Null, int), locality.map_or(Datum::Null, text));
+    vec![text(schema), text(name), text(kind), owner, rows, locality]
 }
 
 fn table_columns(info: &SessionInfo, catalog: &CatalogData, table: &TableDesc) -> Vec<Row> {

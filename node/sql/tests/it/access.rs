@@ -296,7 +296,8 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
 
     let database = |owner: &str| {
         let (name, dialect) = ("my db".to_owned(), "postgresql".to_owned());
-        let request = ApplyDatabaseRequest { name, owner: owner.to_owned(), dialect };
+        let request =
+            ApplyDatabaseRequest { name, owner: owner.to_owned(), dialect, regions: None };
         let applied = block_on(node.schema.apply_database(&request, &actor("root"))).unwrap();
         (applied.changed, applied.owner_missing)
     };

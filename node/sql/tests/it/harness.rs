@@ -34,6 +34,8 @@ use rand::{RngExt, SeedableRng};
 
 /// 2024-01-01 00:00:00 UTC.
 pub(crate) const START_NANOS: u64 = 1_704_067_200_000_000_000;
+/// The regions of the gateways, in the order of their ids.
+pub(crate) const REGIONS: [&str; 3] = ["us-east", "us-west", "europe"];
 const VALIDITY: Duration = Duration::from_secs(6);
 /// The memory limit of a statement. It is never randomized, because scripts test what happens
 /// beyond it.
@@ -382,6 +384,7 @@ impl Cluster {
             .map(|(id, txns)| {
                 let sql_config = SqlNodeConfig {
                     node_id: NodeId(id),
+                    region: REGIONS.get(id as usize - 1).map(|it| (*it).to_owned()),
                     cluster_id: format!("00000000-0000-4000-8000-{number:012}"),
                     txns: txns.clone(),
                     timer: Arc::clone(&timer) as _,

@@ -96,6 +96,7 @@ states! {
     INVALID_SCHEMA_NAME = "3F000", "No such schema.";
     SERIALIZATION_FAILURE = "40001", "A concurrent change conflicted; retry the statement.";
     COMPLETION_UNKNOWN = "40003", "It is unknown whether the statement took effect.";
+    STALENESS_BOUND = "XCUBS", "No near replica is fresh enough for a bounded-staleness read.";
     SYNTAX_ERROR = "42601", "The statement does not parse.";
     INSUFFICIENT_PRIVILEGE = "42501", "The user may not do this.";
     CANNOT_COERCE = "42846", "No cast between the types.";
@@ -105,6 +106,7 @@ states! {
     INVALID_GRANT_OPERATION = "0LP01", "The privilege or role cannot be granted like this.";
     RESERVED_NAME = "42939", "A name is reserved.";
     OBJECT_IN_USE = "55006", "The object is in use.";
+    INVALID_DATABASE_DEFINITION = "42P12", "The regions of a database do not allow this.";
     INVALID_NAME = "42602", "A name is malformed.";
     NAME_TOO_LONG = "42622", "A name is too long.";
     DATATYPE_MISMATCH = "42804", "An expression has the wrong type.";

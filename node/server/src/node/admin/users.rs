@@ -16,8 +16,8 @@ pub(super) fn status(error: SqlError) -> Status {
     match error.code.0 {
         "42710" => Status::already_exists(&error.message),
         "42501" => Status::permission_denied(&error.message),
-        // The cluster version is too old, or the user owns objects.
-        "55000" | "2BP01" => Status::failed_precondition(&error.message),
+        // The cluster version is too old, the user owns objects, or the regions do not fit.
+        "55000" | "2BP01" | "42P12" => Status::failed_precondition(&error.message),
         "42602" | "42622" | "42939" | "22023" | "0LP01" | "0A000" | "54000" => {
             invalid(&error.message)
         }

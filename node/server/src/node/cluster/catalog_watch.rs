@@ -9,8 +9,9 @@ use std::sync::Arc;
 use crdb_kv::TxnClient;
 use crdb_raftstore::{Input, StoreSettings};
 use crdb_settings::{
-    CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL, CLOSED_TIMESTAMP_TARGET, CLUSTER_VERSION,
-    FOLLOWER_READS_ENABLED, MAX_BUFFERED_WRITES, Settings,
+    CLOSED_TIMESTAMP_GLOBAL_LEAD, CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL,
+    CLOSED_TIMESTAMP_TARGET, CLUSTER_VERSION, FOLLOWER_READS_ENABLED, MAX_BUFFERED_WRITES,
+    Settings,
 };
 use crdb_sql::SqlNode;
 use tracing::{debug, info, warn};
@@ -127,6 +128,7 @@ impl CatalogWatch {
         to.version().raise(self.version.get());
         to.set_closed_target(from.get(CLOSED_TIMESTAMP_TARGET));
         to.set_side_transport_interval(from.get(CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL));
+        to.set_global_reads_lead(from.get(CLOSED_TIMESTAMP_GLOBAL_LEAD));
         to.set_follower_reads(from.get(FOLLOWER_READS_ENABLED));
         let bytes = usize::try_from(from.get(MAX_BUFFERED_WRITES).0).unwrap_or(usize::MAX);
         self.txns.set_max_buffered_writes(bytes);

@@ -8,7 +8,7 @@ use crdb_keys::hlc::Clock;
 use crdb_keys::layout;
 use crdb_kv::{DistSender, SendError};
 use crdb_liveness::{HEARTBEAT_INTERVAL, HeartbeatError, LivenessRecord, ProcessState, heartbeat};
-use crdb_settings::{RECOMMISSION_WINDOW, Settings, Version};
+use crdb_settings::{ISOLATED_REGION_MAX_DURATION, RECOMMISSION_WINDOW, Settings, Version};
 use crdb_sql::SqlNode;
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -29,6 +29,8 @@ pub(crate) struct OwnLiveness {
     heartbeat_requested: Notify,
     /// The expiration of the last record written, in wall nanoseconds, or 0 before the first.
     expiration: AtomicU64,
+    /// That expiration plus the time for which an isolated region serves.
+    serves_until: AtomicU64,
     /// Whether the last record written says that the node is draining.
     draining: AtomicBool,
 }
@@ -42,6 +44,11 @@ impl OwnLiveness {
     /// Whether the node has a valid liveness record.
     pub(crate) fn is_live(&self, clock: &Clock) -> bool {
         clock.wall_nanos() < self.expiration.load(Ordering::Acquire)
+    }
+
+    /// Whether the node may accept SQL clients: it is live, or serves as part of an isolated region.
+    pub(crate) fn may_serve(&self, clock: &Clock) -> bool {
+        clock.wall_nanos() < self.serves_until.load(Ordering::Acquire)
     }
 
     /// Whether other nodes would read from the record that this one is live and not draining.
@@ -146,8 +153,14 @@ impl Heartbeater {
             min_catalog_version_in_use: version,
         };
         let window = self.settings.get(RECOMMISSION_WINDOW);
-        let record =
+        let mut record =
             heartbeat(current.as_ref(), &process, now, window).map_err(HeartbeatFailure::Fatal)?;
+        // The fence of `Version::V0_2` is what keeps an isolated node from using an old schema.
+        if self.identity.version.has(Version::V0_2) {
+            record.isolation = self.settings.get(ISOLATED_REGION_MAX_DURATION);
+        }
+        // The record may be written although no response arrives.
+        self.sql.runtime.catalog().limit_isolation(record.isolation);
         let bytes = record.encode();
         // If the write is ambiguous or times out, the stored record is unknown.
         state.known = false;
@@ -163,7 +176,8 @@ impl Heartbeater {
         state.epoch = Some(record.epoch);
         self.liveness.expiration.store(record.expiration.wall_nanos, Ordering::Release);
         self.liveness.draining.store(record.draining, Ordering::Release);
-        self.sql.runtime.set_liveness_expiration(record.expiration);
+        self.liveness.serves_until.store(record.serves_until().wall_nanos, Ordering::Release);
+        self.sql.runtime.catalog().set_liveness(record.expiration, record.isolation);
         self.catalog_adoption.record(version);
         let rows = records.map(|mut found| found.rows(0));
         let all = rows.iter().flatten().filter_map(|row| {

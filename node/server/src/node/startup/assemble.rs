@@ -130,7 +130,8 @@ pub(super) fn member(
     let (evaluator, span_configs) = evaluator(process, &store, &inbox);
     let links = peer_links(process, &identity, &inbox);
     let monitor = Arc::new(Mutex::new(HealthMonitor::new(node_id, process.config.limits.liveness)));
-    let (sender, txns) = kv_layer(process, node_id, &store, &evaluator, &links, &monitor)?;
+    let (sender, txns) =
+        kv_layer(process, node_id, &store, (&evaluator, &span_configs), &links, &monitor)?;
     let inspector = inspector(process, &identity, &store);
     let admission = Arc::new(Admission::new(&limits));
     let (sql, connections, job_tasks) =
@@ -281,7 +282,7 @@ fn kv_layer(
     process: &Process,
     node_id: NodeId,
     store: &DiskStore,
-    evaluator: &Arc<Evaluator>,
+    (evaluator, span_configs): (&Arc<Evaluator>, &LatestSpanConfigs),
     links: &Arc<PeerLinks>,
     monitor: &Arc<Mutex<HealthMonitor>>,
 ) -> Result<(Arc<DistSender>, TxnClient), NodeError> {
@@ -293,6 +294,8 @@ fn kv_layer(
         monitor: Arc::clone(monitor),
         clock: process.clock.clone(),
         view: Arc::clone(&process.view),
+        span_configs: span_configs.clone(),
+        settings: Arc::clone(&process.settings),
         keepalive_interval: process.limits().keepalive_interval,
         sent: process.metrics.batches_sent.clone(),
     });
@@ -331,6 +334,7 @@ fn sql_layer(
 ) -> (Arc<SqlNode>, Arc<SqlConnections>, Arc<JobTasks>) {
     let node_id = identity.node_id;
     let sql_config = SqlNodeConfig {
+        region: process.config.locality.iter().find(|it| it.0 == "region").map(|it| it.1.clone()),
         node_id,
         cluster_id: identity.cluster_id.clone(),
         txns: txns.clone(),
@@ -400,7 +404,7 @@ fn authenticator(
         Arc::clone(&process.settings),
         Arc::clone(&process.audit),
         process.metrics.logins_failed.clone(),
-        Box::new(move || liveness.is_live(&clock)),
+        Box::new(move || liveness.may_serve(&clock)),
     ))
 }
 

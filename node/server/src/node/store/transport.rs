@@ -12,7 +12,8 @@ use crdb_keys::{NodeId, RangeId, layout};
 use crdb_kv::{LastKeepalive, SendTicket, Transport, TransportError};
 use crdb_liveness::HealthMonitor;
 use crdb_proto::kv::request::Kind;
-use crdb_proto::kv::{BatchRequest, BatchResponse};
+use crdb_proto::kv::{BatchRequest, BatchResponse, RangeDescriptor};
+use crdb_settings::{ISOLATED_REGION_MAX_DURATION, Settings};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::{Instant, interval_at};
@@ -23,6 +24,7 @@ use super::evaluator::Evaluator;
 use crate::clock::{elapsed, mono};
 use crate::cluster_view::ClusterView;
 use crate::metrics::{BatchesSent, Destination};
+use crate::node::span_configs::LatestSpanConfigs;
 use crate::peer::PeerLinks;
 
 /// The [`Transport`] of a node.
@@ -33,6 +35,8 @@ pub(crate) struct NodeTransport {
     pub(crate) links: Arc<PeerLinks>,
     pub(crate) clock: Clock,
     pub(crate) view: Arc<ClusterView>,
+    pub(crate) span_configs: LatestSpanConfigs,
+    pub(crate) settings: Arc<Settings>,
     pub(crate) monitor: Arc<Mutex<HealthMonitor>>,
     /// The interval of keepalives for batches on the local store.
     pub(crate) keepalive_interval: Duration,
@@ -167,6 +171,40 @@ impl Transport for NodeTransport {
 
     fn try_serve_locally(&self, batch: &mut BatchRequest) -> Option<BatchResponse> {
         self.evaluator.try_evaluate(batch)
+    }
+
+    fn local_descriptor(&self, key: &[u8]) -> Option<RangeDescriptor> {
+        self.store.descriptor_of(key).map(Arc::unwrap_or_clone)
+    }
+
+    fn has_global_reads(&self, key: &[u8]) -> bool {
+        self.span_configs.has_global_reads(key)
+    }
+
+    fn confined_span(&self, key: &[u8]) -> Option<crdb_keys::Span> {
+        self.span_configs.get()?.confined_span(key)
+    }
+
+    fn may_store_at(&self, place: &[u8], key: &[u8]) -> bool {
+        self.span_configs.get().is_none_or(|it| it.may_store_at(place, key))
+    }
+
+    fn is_in_other_region(&self, node: NodeId) -> bool {
+        node != self.node && self.view.region(node) != self.view.region(self.node)
+    }
+
+    fn unreachable_region(&self, node: NodeId) -> Option<String> {
+        if node == self.node
+            || self.settings.get(ISOLATED_REGION_MAX_DURATION).is_zero()
+            || !self.is_silent(node)
+            || !self.is_in_other_region(node)
+        {
+            return None;
+        }
+        let region = self.view.region(node)?;
+        let mut peers = self.view.peers(self.node, self.clock.now(), elapsed()).into_iter();
+        let answers = |it| self.view.region(it).as_ref() == Some(&region) && !self.is_silent(it);
+        (!peers.any(answers)).then_some(region)
     }
 
     fn is_draining(&self, node: NodeId) -> bool {

@@ -112,6 +112,7 @@ fn config(store: &Path) -> NodeConfig {
         external_io_dir: None,
         open_files: 1_024,
         max_offset: MAX_OFFSET,
+        redirects: crdb_server::Redirects::default(),
         audit_log: crdb_sql::AuditLog::default(),
         auto_finalize: true,
         site: None,

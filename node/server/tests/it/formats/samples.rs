@@ -140,6 +140,7 @@ fn records() -> Vec<Form> {
         };
         let (id, defaults) = (104, BTreeMap::new());
         let database = DatabaseDesc {
+            regions: None,
             id,
             name: "d".into(),
             defaults,

@@ -29,7 +29,7 @@ pub(super) fn stage(
     (target, change): (&CatalogData, &mut Change),
     job: i64,
     assignment: &Assignment,
-    zones: &Zones,
+    (zones, derived): (&Zones, Zones),
 ) {
     let is_reachable = |parent| parent == 0 || assignment.adopted.contains_key(&parent);
     let names = assignment.new_objects().filter_map(Descriptor::occupied_name);
@@ -58,7 +58,12 @@ pub(super) fn stage(
             ..record
         });
     }
-    for (id, config) in loading_zones(target, &tables, zones) {
+    let mut loading = loading_zones(target, &tables, zones);
+    for (id, config) in derived {
+        let stored = loading.remove(&id).unwrap_or_default();
+        loading.insert(id, config.inherit_from(&stored));
+    }
+    for (id, config) in loading {
         change.put_zone(id, &config);
     }
 }
@@ -160,7 +165,9 @@ pub(super) fn publish(
         }
     }
     let draft = Draft::of_descriptors(&objects);
-    if let Some(conflict) = draft.conflict_with(snapshot) {
+    if let Some(conflict) =
+        draft.conflict_with(snapshot).or_else(|| draft.region_mismatch(snapshot))
+    {
         return Err(conflict_error(&conflict));
     }
     let (after, zones) = (draft.apply_to(snapshot, change.next_id), plan.zones()?);

@@ -24,7 +24,7 @@ use super::publish::stage;
 use super::rename::NAME_BYTES_MAX;
 use super::select::{Selection, select};
 use super::spec::{RestoreSpec, RestoreTargets};
-use super::zones::{Locality, Zones, check_localities, final_zones};
+use super::zones::{Locality, Zones, check_localities, final_zones, region_zones};
 use crate::Backups;
 use crate::error::backup_error;
 use crate::spans::SpanSet;
@@ -176,8 +176,10 @@ impl Backups {
             true => Zones::new(),
             false => final_zones((catalog, target), &assignment, spec, &mut notices)?,
         };
+        let derived = region_zones(target, &assignment)?;
         if !spec.options.skip_localities_check {
             check_localities(&zones, localities)?;
+            check_localities(&derived, localities)?;
         }
         let moves = assignment.objects.iter().filter_map(|(old, new)| KeyMove::of(old, new));
         let plan = RestorePlan {
@@ -207,7 +209,7 @@ impl Backups {
         };
         check_covered(&plan.moves, &backup.spans)?;
         check_destinations(source, &plan.moves)?;
-        stage((target, &mut change), job.id, &assignment, &zones);
+        stage((target, &mut change), job.id, &assignment, (&zones, derived));
         let may_divide = self.node.settings.get(CLUSTER_VERSION) >= Version::V0_2;
         let part_bytes = if may_divide { self.node.limits.catalog_part_bytes } else { usize::MAX };
         change.writes.extend(plan.writes(job.id, part_bytes));

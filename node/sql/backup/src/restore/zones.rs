@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdb_allocator::Conjunction;
-use crdb_sql_catalog::{CatalogData, Descriptor, TableDesc, ZoneObject};
+use crdb_sql_catalog::{CatalogData, Descriptor, Draft, TableDesc, ZoneObject};
 use crdb_value::{Result, SqlError, SqlState};
-use crdb_zoneconfig::{NamedZone, ZoneConfig, ZoneConfigs};
+use crdb_zoneconfig::{NamedZone, ZoneConfig, ZoneConfigs, ZonePath};
 
 use super::assign::Assignment;
 use super::spec::{RestoreSpec, RestoreTargets};
@@ -84,7 +84,15 @@ pub(super) fn final_zones(
             RestoreTargets::Tables { .. } => matches!(old, ZoneObject::Table(_)),
         };
         let inherited = placement(source.zones.effective(&from.parent()));
+        // The regions of a database place its tables, and bind them only if they are confined.
+        let has_regions =
+            |catalog: &CatalogData, path: &ZonePath| catalog.zones.is_derived(path.id());
+        let is_regional = has_regions(source, &from)
+            || has_regions(source, &from.parent())
+                && (has_regions(target, &to.parent())
+                    || !source.zones.compiled(&from).excludes_stores());
         if is_outermost
+            && !is_regional
             && is_constrained(&inherited)
             && own.as_ref().is_none_or(|it| it.constraints.is_none())
             && inherited != placement(target.zones.effective(&to.parent()))
@@ -130,6 +138,26 @@ pub(super) fn check_localities(zones: &Zones, nodes: &[Locality]) -> Result<()> 
         "Add such nodes. To store the rows elsewhere, use the option skip_localities_check, or \
          skip_zone_configs to leave the zone configurations out.",
     ))
+}
+
+/// Returns the configurations that the regions of their databases will give the new tables. Fails
+/// if the locality of one does not fit its database.
+pub(super) fn region_zones(target: &CatalogData, assignment: &Assignment) -> Result<Zones> {
+    let objects = Vec::from_iter(assignment.objects.iter().map(|(_, new)| new.clone()));
+    let draft = Draft::of_descriptors(&objects);
+    if let Some(mismatch) = draft.region_mismatch(target) {
+        return Err(SqlError::new(SqlState::INVALID_DATABASE_DEFINITION, mismatch)
+            .with_hint("Restore the whole database, or into one with the same regions."));
+    }
+    let after = draft.apply_to(target, target.record.next_id);
+    let all = objects.iter().flat_map(zone_objects).filter_map(|object| {
+        let (path, table) = (object.path(), object.table()?);
+        let is_whole = path.id() == table.id && after.zones.is_derived(table.database);
+        // Without global reads, for which each batch of the load would wait for the clock.
+        let config = || placement(after.zones.effective(&path));
+        (is_whole || after.zones.is_derived(path.id())).then(|| (path.id(), config()))
+    });
+    Ok(all.collect())
 }
 
 /// Computes the configurations to store while `tables` are loaded.

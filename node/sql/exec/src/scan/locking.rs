@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use crdb_keys::Span;
 use crdb_proto::kv::{KeyValue, ScanRequest, request};
-use crdb_sql_plan::physical::LockWait;
+use crdb_sql_plan::physical::{LockWait, RowLock};
 use crdb_sql_runtime::kv::Batch;
 use crdb_value::{Result, Row};
 
@@ -22,13 +22,39 @@ impl ScanOp<'_> {
         let Some(span) = spans.pop() else { return Ok(Vec::new()) };
         let most = self.page_rows(ctx);
         let wanted = left.map_or(most, |left| left.min(most));
-        let mut batch = Batch::new();
-        let lock = strength(self.scan.lock);
-        batch.scan_locked(&span, wanted, ctx.limits.scan_bytes, self.scan.order.reverse, lock);
-        let mut reply = ctx.txn.read_locking(batch, self.scan.lock, &self.scan.table).await?;
-        let pairs = reply.page(0)?.into_rows(spans);
-        self.keys_read += pairs.len() as u64;
+        let request =
+            ScanRequest { lock: strength(self.scan.lock).into(), ..self.request(ctx, wanted) };
+        let pairs = self.read_to_lock(ctx, (span, spans), (request, self.scan.lock), left).await?;
         self.decode_all(ctx, pairs).await
+    }
+
+    fn request(&self, ctx: &ExecCtx<'_>, max_rows: u64) -> ScanRequest {
+        let (max_bytes, reverse) = (ctx.limits.scan_bytes, self.scan.order.reverse);
+        ScanRequest { max_rows, max_bytes, reverse, ..ScanRequest::default() }
+    }
+
+    /// Reads the next page of `span`, from several ranges at a time if all its rows will be locked.
+    async fn read_to_lock(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        (span, spans): (Span, &mut Vec<Span>),
+        (request, lock): (ScanRequest, Option<RowLock>),
+        left: Option<u64>,
+    ) -> Result<Vec<KeyValue>> {
+        let waits = self.scan.lock.is_some_and(|it| it.wait == LockWait::Block);
+        let pairs = if waits && left.is_none() && ctx.rows_wanted == usize::MAX {
+            Box::pin(self.read_ranges(ctx, (span, spans), request, lock)).await?
+        } else {
+            let mut batch = Batch::new();
+            batch.push(request::Kind::Scan(ScanRequest {
+                start: span.start,
+                end: span.end,
+                ..request
+            }));
+            ctx.txn.read_locking(batch, lock, &self.scan.table).await?.page(0)?.into_rows(spans)
+        };
+        self.keys_read += pairs.len() as u64;
+        Ok(pairs)
     }
 
     /// Reads the next page of `spans`, then locks the rows that pass the filter, up to `left` of
@@ -43,21 +69,11 @@ impl ScanOp<'_> {
         if span.is_point() {
             span.end = crdb_keys::encoding::next_key(&span.start).into();
         }
-        let mut batch = Batch::new();
-        batch.push(request::Kind::Scan(ScanRequest {
-            start: span.start,
-            end: span.end,
-            max_rows: self.page_rows(ctx),
-            max_bytes: ctx.limits.scan_bytes,
-            reverse: self.scan.order.reverse,
-            program: self.lock_filter.clone(),
-            ..ScanRequest::default()
-        }));
+        let program = self.lock_filter.clone();
+        let request = ScanRequest { program, ..self.request(ctx, self.page_rows(ctx)) };
         // NOWAIT and SKIP LOCKED do not wait for intents either.
         let no_wait = self.scan.lock.filter(|lock| lock.wait != LockWait::Block);
-        let mut reply = ctx.txn.read_locking(batch, no_wait, &self.scan.table).await?;
-        let pairs = reply.page(0)?.into_rows(spans);
-        self.keys_read += pairs.len() as u64;
+        let pairs = self.read_to_lock(ctx, (span, spans), (request, no_wait), left).await?;
         self.lock_passing(ctx, pairs, left).await
     }
 

@@ -20,6 +20,7 @@ mod parallel;
 mod passes;
 mod pushdown;
 mod pushed;
+mod ranges;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,6 +55,8 @@ pub(super) struct ScanOp<'p> {
     remote: Vec<Span>,
     /// The number of spans for the next request that reads several.
     span_batch: usize,
+    /// The number of ranges for the next request of a scan that locks all its rows.
+    range_batch: usize,
     /// The lock whose wait policy applies to all reads: that of the scan, or of the union it
     /// belongs to.
     wait_policy: Option<RowLock>,
@@ -121,6 +124,7 @@ impl<'p> ScanOp<'p> {
             index_join,
             remote: Vec::new(),
             span_batch: if scan.is_lookup() { usize::MAX } else { 2 },
+            range_batch: 1,
             wait_policy: scan.wait_policy(),
             narrowed: None,
             state: State::Start,
@@ -294,6 +298,7 @@ impl<'p> ScanOp<'p> {
             (None, _) => {
                 let ScanSpans { groups, is_exact } = self.scan.spans(&ctx.eval())?;
                 if self.scan.order.is_merged {
+                    ctx.record_foreign(self.scan, groups.iter().flatten().map(|it| &it.span));
                     self.merged = Some(MergedReader::new(groups, self.scan.order.reverse));
                     Vec::new()
                 } else {
@@ -302,6 +307,7 @@ impl<'p> ScanOp<'p> {
                 }
             }
         };
+        ctx.record_foreign(self.scan, spans.iter());
         // A single span is the common case, and too small to account for.
         if spans.len() > 1 {
             let bytes = spans.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum();
@@ -359,12 +365,7 @@ impl<'p> ScanOp<'p> {
     /// Moves the keys in remote partitions out of `spans`, if the scan tries the local ones first.
     fn defer_remote_keys(&mut self, spans: &mut Vec<Span>) {
         if self.scan.tries_local_first() {
-            let local = &self.scan.local_spans;
-            let is_local = |key: &Span| {
-                local
-                    .get(local.partition_point(|it| it.end <= key.start))
-                    .is_some_and(|it| it.contains_key(&key.start))
-            };
+            let is_local = |key: &Span| self.scan.is_local(&key.start);
             (*spans, self.remote) = std::mem::take(spans).into_iter().partition(is_local);
         }
     }
@@ -568,6 +569,8 @@ pub(super) async fn read_point(
 ) -> Result<Option<Row>> {
     ctx.cancel.check()?;
     let Point::Key(key) = point else { return Ok(None) };
+    ctx.has_foreign_rows |=
+        !scan.foreign_spans.is_empty() && scan.is_foreign(&Span::point(key.clone()));
     let mut batch = Batch::new();
     batch.get_locked(key.clone(), strength(scan.lock), false);
     let mut reply = ctx.txn.read_locking(batch, scan.lock, &scan.table).await?;

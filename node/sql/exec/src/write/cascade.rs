@@ -19,7 +19,7 @@ use crdb_sql_expr::row_memory;
 use crdb_sql_plan::physical::{KeyProbe, Reference, TableRules, WriteRules};
 use crdb_value::{Datum, Result, Row, RowMap, SqlError, cast};
 
-use super::foreign_key::{ProbeScan, check_at_end, check_early};
+use super::foreign_key::{Partitions, ProbeScan, check_at_end, check_early};
 use super::rows::complete_row;
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
@@ -126,7 +126,7 @@ async fn delete_referencing(
 ) -> Result<()> {
     let probe = reference.rows.as_ref().ok_or_else(unplanned_error)?;
     for values in key_chunks(ctx, probe, &changes) {
-        let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
+        let mut scan = ProbeScan::new(ctx, probe, &probe.scan, (values, Partitions::All)).await?;
         while let Some(rows) = scan.next(ctx).await? {
             write_rows(ctx, child, Changes::Delete(&rows)).await?;
         }
@@ -181,7 +181,8 @@ impl TableUpdates {
         let chunks = key_chunks(ctx, probe, &changes);
         let new_keys: RowMap<Option<Row>> = changes.into_iter().collect();
         for values in chunks {
-            let mut scan = ProbeScan::new(ctx, probe, &probe.scan, values).await?;
+            let mut scan =
+                ProbeScan::new(ctx, probe, &probe.scan, (values, Partitions::All)).await?;
             while let Some(rows) = scan.next(ctx).await? {
                 for old in rows {
                     ctx.yield_budget.spend().await?;

@@ -14,6 +14,7 @@ use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::entries::{index_entry, lock_all, rival_keys};
 use super::policy::{CheckedRow, check_policies};
+use super::regions::all_exist;
 use super::rows::{apply_assignments, complete_row};
 use super::unique::{identity, lock_keys, lock_rows};
 use super::writer::{Changes, write_rows};
@@ -77,6 +78,28 @@ fn arbiter_keys(
     Ok(keys)
 }
 
+/// Returns the keys that `rows` would have in an index, each in its own region.
+fn own_entries(ctx: &ExecCtx<'_>, writer: &IndexWriter, rows: &[(Key, Row)]) -> Result<Vec<Key>> {
+    let entries = rows.iter().filter_map(|(_, row)| index_entry(writer, ctx, row).transpose());
+    entries.map(|it| Ok(it?.key)).collect()
+}
+
+/// Whether one arbiter finds each of `rows` in its own region, so that no other has to be asked.
+pub(super) async fn conflicts_locally(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    rows: &[(Key, Row)],
+) -> Result<bool> {
+    if !plan.table.is_regional_by_row() {
+        return Ok(false);
+    }
+    let keys = match arbiters(plan).next() {
+        Some((_, writer)) if !plan.resolves_primary_key => own_entries(ctx, writer, rows)?,
+        _ => rows.iter().map(|(key, _)| key.clone()).collect(),
+    };
+    all_exist(ctx, &plan.table, &keys).await
+}
+
 /// Locks the arbiter keys of `rows`, and returns the existing rows that have them. Returns `None`
 /// if those exceed the budget; the caller then retries with fewer.
 async fn lock_existing_rows(
@@ -90,7 +113,11 @@ async fn lock_existing_rows(
     if plan.resolves_primary_key {
         let identities: Vec<Key> =
             rows.iter().map(|(key, row)| identity(table, key, row)).collect();
-        let Some(locked) = lock_rows(ctx, table, &identities).await? else { return Ok(None) };
+        let stored = Vec::from_iter(rows.iter().map(|(key, _)| key.clone()));
+        let is_local = all_exist(ctx, table, &stored).await?;
+        let Some(locked) = lock_rows(ctx, table, &identities, (&stored, is_local)).await? else {
+            return Ok(None);
+        };
         for (identity, (key, value)) in locked {
             found.insert((None, identity), Arc::new(decoder.decode(&key, &value)?));
         }
@@ -98,9 +125,11 @@ async fn lock_existing_rows(
     for (at, writer) in arbiters(plan) {
         let Some(index) = &writer.index else { continue };
         let (mut keys, mut parts) = (Vec::new(), Vec::new());
+        let own = if table.is_regional_by_row() { own_entries(ctx, writer, rows)? } else { vec![] };
+        let is_local = all_exist(ctx, table, &own).await?;
         for (_, row) in rows {
             let Some(entry) = index_entry(writer, ctx, row)? else { continue };
-            keys.extend(rival_keys(writer, &entry));
+            keys.extend(rival_keys(writer, &entry).filter(|it| !is_local || *it == entry.key));
             parts.resize(keys.len(), entry.unique_part.unwrap_or_default());
         }
         let entries = RowDecoder::of_index(table, &index.layout, &wanted);

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use crdb_sql_catalog::elements::KeyAction;
 use crdb_sql_catalog::encoding::format_values;
+use crdb_sql_catalog::regions::Locality;
 use crdb_sql_expr::{SlotRows, SlotValue};
 use crdb_sql_plan::physical::{ForeignKeyPlan, KeyProbe, LockWait, RowLock, Scan, TableRules};
 use crdb_sql_runtime::planted::PlantedSqlBug;
@@ -36,6 +37,14 @@ pub(super) fn format_probe(probe: &KeyProbe, ctx: &ExecCtx<'_>, value: &[Datum])
     format_values(parts, &ctx.info.env.format)
 }
 
+/// The partitions that a probe reads, by where their leases belong.
+#[derive(Clone, Copy)]
+pub(super) enum Partitions {
+    All,
+    Local,
+    Remote,
+}
+
 /// A scan for the rows that have any of some key values.
 pub(super) struct ProbeScan<'p> {
     op: ScanOp<'p>,
@@ -49,11 +58,17 @@ impl<'p> ProbeScan<'p> {
         ctx: &mut ExecCtx<'_>,
         probe: &KeyProbe,
         scan: &'p Scan,
-        values: Vec<Row>,
+        (values, partitions): (Vec<Row>, Partitions),
     ) -> Result<Self> {
         let mut op = ScanOp::new(scan);
         if let Some(lookup) = &probe.lookup {
-            op.narrow(lookup.padded_spans(scan, values.iter(), &probe.padding));
+            let mut spans = lookup.padded_spans(scan, values.iter(), &probe.padding);
+            spans.retain(|it| match partitions {
+                Partitions::All => true,
+                Partitions::Local => scan.is_local(&it.start),
+                Partitions::Remote => !scan.is_local(&it.start),
+            });
+            op.narrow(spans);
         }
         let mut keys = SlotRows::default();
         for row in values {
@@ -75,6 +90,38 @@ impl<'p> ProbeScan<'p> {
     }
 }
 
+/// Passes rows to `found` until each of `values` has had one, and returns the values that no row
+/// has. It reads other regions only for those that the gateway's region lacks.
+pub(super) async fn find_rows(
+    ctx: &mut ExecCtx<'_>,
+    (probe, scan): (&KeyProbe, &Scan),
+    values: &[Row],
+    mut found: impl FnMut(&Row),
+) -> Result<RowSet> {
+    // Without an index, every probe reads the whole table.
+    let per_scan = if probe.lookup.is_some() { ctx.limits.lookup_keys } else { usize::MAX };
+    let passes: &[Partitions] = match probe.lookup.is_some() && !scan.local_spans.is_empty() {
+        true => &[Partitions::Local, Partitions::Remote],
+        false => &[Partitions::All],
+    };
+    let mut missing: RowSet = values.iter().cloned().collect();
+    for chunk in values.chunks(per_scan) {
+        for partitions in passes {
+            let wanted = Vec::from_iter(chunk.iter().filter(|it| missing.contains(*it)).cloned());
+            let mut rows = ProbeScan::new(ctx, probe, scan, (wanted, *partitions)).await?;
+            while !missing.is_empty()
+                && let Some(rows) = rows.next(ctx).await?
+            {
+                for row in rows {
+                    missing.remove(&probe.value(&row));
+                    found(&row);
+                }
+            }
+        }
+    }
+    Ok(missing)
+}
+
 /// Keeps the `values` that some row has, or with `present` false those that none has.
 async fn retain_by_presence(
     ctx: &mut ExecCtx<'_>,
@@ -89,19 +136,7 @@ async fn retain_by_presence(
         scan
     });
     let scan = locking.as_ref().filter(|_| probe.lookup.is_some()).unwrap_or(&probe.scan);
-    // Without an index, every probe reads the whole table.
-    let per_scan = if probe.lookup.is_some() { ctx.limits.lookup_keys } else { usize::MAX };
-    let mut missing: RowSet = values.iter().cloned().collect();
-    for chunk in values.chunks(per_scan) {
-        let mut rows = ProbeScan::new(ctx, probe, scan, chunk.to_vec()).await?;
-        while !missing.is_empty()
-            && let Some(rows) = rows.next(ctx).await?
-        {
-            for row in rows {
-                missing.remove(&probe.value(&row));
-            }
-        }
-    }
+    let missing = find_rows(ctx, (probe, scan), values, |_| {}).await?;
     values.retain(|value| missing.contains(value) != present);
     Ok(())
 }
@@ -112,7 +147,9 @@ pub(super) async fn retain_orphans(
     key: &ForeignKeyPlan,
     values: &mut Vec<Row>,
 ) -> Result<()> {
+    // A lock needs the leaseholder, which a GLOBAL table is there to avoid.
     let locks = ctx.txn.is_read_committed()?
+        && key.parent.scan.table.locality() != Locality::Global
         && !ctx.info.node.has_bug(PlantedSqlBug::UnvalidatedForeignKeys);
     let lock = locks.then_some(RowLock { exclusive: false, wait: LockWait::Block });
     retain_by_presence(ctx, &key.parent, lock, values, false).await

@@ -6,13 +6,14 @@ use std::collections::BTreeSet;
 use crdb_keys::Key;
 use crdb_sql_catalog::encoding::has_exact_keys;
 use crdb_sql_plan::physical::{
-    ApplyItem, ApplyKind, BlockingFn, Conflict, InsertPlan, Plan, TableRules,
+    ApplyItem, ApplyKind, BlockingFn, Conflict, InsertPlan, Plan, RegionSource, TableRules,
 };
 use crdb_value::{Datum, Result, Row, SqlType};
 
 use super::cascade::relieve_queue;
-use super::conflict::{WrittenKeys, resolve_conflicts};
+use super::conflict::{WrittenKeys, conflicts_locally, resolve_conflicts};
 use super::policy::{CheckedRow, check_policies};
+use super::regions::{infer_regions, lock_unique_keys};
 use super::rows::{WriteOutcome, complete_row, evaluate_returning};
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
@@ -125,13 +126,13 @@ async fn new_rows(
     input: Vec<Row>,
 ) -> Result<Vec<(Key, Row)>> {
     let table = &plan.table;
-    let mut rows = Vec::with_capacity(input.len());
+    let (mut rows, mut filled) = (Vec::with_capacity(input.len()), Vec::with_capacity(input.len()));
     let in_place = plan.sources.iter().enumerate().all(|(at, from)| *from == Some(at));
     let calls = plan.defaults.iter().flatten().flat_map(|default| &default.calls);
     ctx.reserve_values(calls.filter_map(ApplyItem::drawn_sequence).collect(), input.len()).await?;
     for mut source in input {
         ctx.yield_budget.spend().await?;
-        let mut row = if in_place {
+        let row = if in_place {
             source
         } else {
             let mut row = Vec::with_capacity(table.columns.len());
@@ -144,6 +145,14 @@ async fn new_rows(
             }
             row
         };
+        filled.push(row);
+    }
+    let is_defaulted = |it: &&RegionSource| plan.sources.get(it.column).is_none_or(Option::is_none);
+    if let Some(source) = plan.rules.target.region_source.as_deref().filter(is_defaulted) {
+        Box::pin(infer_regions(ctx, source, &mut filled)).await?;
+    }
+    for mut row in filled {
+        ctx.yield_budget.spend().await?;
         complete_row(ctx, &plan.rules.target, &mut row)?;
         if !plan.new_checks.is_empty() {
             Box::pin(check_policies(ctx, table, &plan.new_checks, (CheckedRow::New, &row))).await?;
@@ -173,6 +182,14 @@ async fn insert_input(
     let mut unchecked = Vec::new();
     let mut proven = Vec::new();
     let rules = &plan.rules.target;
+    let is_plain = matches!(plan.conflict, Conflict::Fail);
+    if !table.primary.partitioning.partitions.is_empty()
+        && ctx.staged.is_none()
+        && (is_plain || !Box::pin(conflicts_locally(ctx, plan, &rows)).await?)
+    {
+        let checks_keys = !generated && (check_absent || !is_plain);
+        Box::pin(lock_unique_keys(ctx, rules, &rows, checks_keys)).await?;
+    }
     match &plan.conflict {
         Conflict::Fail => unchecked = insert_new(ctx, rules, rows, check_absent).await?,
         // If a generated key ever collides, the existing row must not be overwritten.
@@ -181,6 +198,7 @@ async fn insert_input(
         }
         _ => proven = Box::pin(resolve_conflicts(ctx, plan, rows, seen)).await?,
     }
+    ctx.txn.locked_absent.clear();
     let written = if proven.is_empty() { &unchecked } else { &proven };
     let count = written.len();
     let rows = evaluate_returning(ctx, written, plan.returning.as_deref()).await?;

@@ -26,6 +26,7 @@ mod foreign_key;
 mod insert;
 mod policy;
 mod problem;
+mod regions;
 mod rows;
 mod staged;
 mod statement;

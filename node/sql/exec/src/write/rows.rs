@@ -66,7 +66,10 @@ impl ExecCtx<'_> {
             let values = format_implicit_key(table, row, &self.info.env.format);
             return Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
                 .with_detail(format!("Partition key of the failing row contains {values}."))
-                .with_hint("Add the value to a partition with ALTER TABLE ... PARTITION BY.")
+                .with_hint(match table.is_regional_by_row() {
+                    true => "Add the region with ALTER DATABASE ... ADD REGION.",
+                    false => "Add the value to a partition with ALTER TABLE ... PARTITION BY.",
+                })
                 .with_table(&table.name));
         }
         checked_row_key(self.limits, table, row, &self.info.env.format)

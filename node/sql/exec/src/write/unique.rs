@@ -41,17 +41,23 @@ pub(super) fn identity(table: &TableDesc, key: &Key, row: &[Datum]) -> Key {
 
 /// Locks every key under which a row with one of the `identities` could be stored. Returns the key
 /// and value of each existing row, by identity. Returns `None` if the rows exceed the budget; the
-/// caller then retries with fewer.
+/// caller then retries with fewer. `stored` are the keys at which the new rows would be stored,
+/// and `exist` says that all of those are known to have a row.
 pub(super) async fn lock_rows(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
     identities: &[Key],
+    (stored, exist): (&[Key], bool),
 ) -> Result<Option<HashMap<Key, (Key, Bytes)>>> {
     let mut found = HashMap::new();
-    if !table.has_listed_prefixes() || identities.is_empty() {
-        let Some(values) = lock_keys(ctx, table, identities).await? else { return Ok(None) };
-        for (key, value) in identities.iter().zip(values) {
-            found.extend(value.map(|value| (key.clone(), (key.clone(), value))));
+    if !table.has_listed_prefixes()
+        || identities.is_empty()
+        || exist
+        || table.key_determines_region()
+    {
+        let Some(values) = lock_keys(ctx, table, stored).await? else { return Ok(None) };
+        for ((identity, key), value) in identities.iter().zip(stored).zip(values) {
+            found.extend(value.map(|value| (identity.clone(), (key.clone(), value))));
         }
         return Ok(Some(found));
     }
@@ -104,7 +110,10 @@ pub(super) async fn check_absent(
         let count = ctx.next_lookup().min(keys.len());
         let identities: Vec<Key> =
             keys.iter().zip(rows).take(count).map(|(key, row)| identity(table, key, row)).collect();
-        let Some(found) = lock_rows(ctx, table, &identities).await? else { continue };
+        let stored = keys.get(..count).unwrap_or_default();
+        let Some(found) = lock_rows(ctx, table, &identities, (stored, false)).await? else {
+            continue;
+        };
         if let Some((_, row)) = identities.iter().zip(rows).find(|(it, _)| found.contains_key(*it))
         {
             return Err(unique_violation(ctx, table, row));
@@ -123,8 +132,8 @@ pub(super) async fn lock_keys(
     keys: &[Key],
 ) -> Result<Option<Vec<Option<Bytes>>>> {
     ctx.cancel.check()?;
-    if keys.is_empty() {
-        return Ok(Some(Vec::new()));
+    if keys.iter().all(|key| ctx.txn.locked_absent.contains(key)) {
+        return Ok(Some(vec![None; keys.len()]));
     }
     let mut batch = Batch::new();
     for key in keys {

@@ -13,8 +13,7 @@ const PREFIXES: &[&str] = &[
 /// Names outside those families, separated by spaces.
 const NAMES: &[&str] = &[
     // Multi-region databases.
-    "crdb_internal.validate_multi_region_zone_configs default_to_database_primary_region \
-     gateway_region",
+    "crdb_internal.validate_multi_region_zone_configs",
     // Numbers.
     "acosd acosh asind asinh atan2d atand atanh cosd cosh cot cotd factorial min_scale setseed \
      sind sinh tand tanh trim_scale",

@@ -1,6 +1,7 @@
 //! System information, catalog, array and id generation functions.
 
 use crdb_settings::Dialect;
+use crdb_sql_catalog::regions::{Regions, no_regions_error};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::builtin::t::{BOOL, INT, OID, TEXT};
@@ -178,6 +179,19 @@ fn signature(args: &[Datum], of_arguments: bool) -> Datum {
     })
 }
 
+fn gateway_region<'a>(c: &EvalCtx<'a>) -> Result<&'a str> {
+    c.env.node.region.as_deref().ok_or_else(|| {
+        SqlError::new(SqlState::OBJECT_NOT_IN_STATE, "this node has no region")
+            .with_hint("Start it with --locality=region=NAME.")
+    })
+}
+
+/// Returns the regions of the current database.
+fn regions<'a>(c: &EvalCtx<'a>) -> Result<&'a Regions> {
+    let database = c.env.catalog.as_ref().and_then(|it| it.database(&c.env.database));
+    database.and_then(|it| it.regions.as_ref()).ok_or_else(|| no_regions_error(&c.env.database))
+}
+
 /// Lists the names of the schemas in the search path.
 fn schemas(ctx: &EvalCtx<'_>, implicit: bool) -> Vec<Datum> {
     let (path, Some(catalog)) = (&ctx.env.path, &ctx.env.catalog) else { return Vec::new() };
@@ -262,6 +276,11 @@ pub(super) const TABLE: &[Builtin] = &[
         .volatile(),
     Builtin::new("crdb_internal.node_id", &[], S::Int8, |c, _| {
         Ok(Datum::Int(i64::from(c.env.node.node_id.get())))
+    })
+    .stable(),
+    Builtin::new("gateway_region", &[], S::Text, |c, _| text(gateway_region(c)?)).stable(),
+    Builtin::new("default_to_database_primary_region", &[TEXT], S::Text, |c, args| {
+        text(regions(c)?.or_primary(args.first().and_then(Datum::as_str)))
     })
     .stable(),
     Builtin::new("crdb_internal.cluster_id", &[], S::Uuid, |c, _| {

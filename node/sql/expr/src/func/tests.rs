@@ -17,6 +17,7 @@ use crate::{Env, EvalCtx, NodeEnv, RandomState, Vars};
 pub(crate) fn env() -> Env {
     let wall = Arc::new(ManualClock::new(1_704_067_200_000_000_000));
     let node = NodeEnv {
+        region: None,
         node_id: NodeId(1),
         cluster_id: "00000000-0000-4000-8000-000000000001".to_owned(),
         clock: Clock::new(wall, Duration::from_millis(500)),

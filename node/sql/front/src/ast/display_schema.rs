@@ -39,6 +39,10 @@ impl Display for CreateTable {
             f.write_char(' ')?;
             paren_list(f, &elements)?;
         }
+        if let Some(name) = &self.region_constraint {
+            write!(f, " WITH ({} = {name})", super::REGION_CONSTRAINT_PARAMETER)?;
+        }
+        self.locality.iter().try_for_each(|it| write!(f, " LOCALITY {it}"))?;
         self.on_commit.iter().try_for_each(|clause| write!(f, " {clause}"))?;
         self.as_query.iter().try_for_each(|clause| write!(f, " {clause}"))?;
         if let Some(by) = &self.partition_by {

@@ -21,7 +21,8 @@ impl Display for Statement {
             Statement::CreateDatabase(create) => {
                 let exists = if create.if_not_exists { "IF NOT EXISTS " } else { "" };
                 write!(f, "CREATE DATABASE {exists}{}", create.name)?;
-                create.owner.iter().try_for_each(|owner| write!(f, " OWNER {owner}"))
+                create.owner.iter().try_for_each(|owner| write!(f, " OWNER {owner}"))?;
+                create.regions.fmt(f)
             }
             Statement::Access(statement) => statement.fmt(f),
             Statement::DropDatabase(drop) => {
@@ -77,6 +78,8 @@ impl Statement {
         match self {
             Statement::AddPrimaryKey(add) => add.fmt(f),
             Statement::Repartition(alter) => alter.fmt(f),
+            Statement::AlterRegions(alter) => alter.fmt(f),
+            Statement::AlterLocality(alter) => alter.fmt(f),
             Statement::SplitAt(split) => split.fmt(f),
             Statement::UnsplitAt(unsplit) => unsplit.fmt(f),
             Statement::Relocate(relocate) => relocate.fmt(f),

@@ -41,6 +41,7 @@ mod persistence;
 mod policy;
 mod privilege;
 mod query;
+mod regions;
 mod schemas;
 mod sequence;
 mod set_value;
@@ -100,6 +101,10 @@ pub use query::{
     InsertSource, Join, JoinConstraint, JoinKind, LockStrength, LockWait, Locking, OnConflict,
     OrderBy, Overriding, Query, QueryBody, Select, SelectItem, SetOp, Show, ShowSource, TableAlias,
     TableExpr, TableFunction, TableRef, Update, Values, With,
+};
+pub use regions::{
+    AlterLocality, AlterRegions, DatabaseRegions, Locality, LocalityChange,
+    REGION_CONSTRAINT_PARAMETER, RegionChange, ShowRegions, SurvivalGoal,
 };
 pub use schemas::{CreateSchema, DropSchema, MovedKind, RenameDatabase, RenameSchema, SetSchema};
 pub use sequence::{AlterSequence, CreateSequence, DropSequence, Identity, SequenceOptions};

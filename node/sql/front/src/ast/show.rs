@@ -98,6 +98,8 @@ pub enum ShowStatement<E> {
     Sequences,
     /// `SHOW STATISTICS FOR TABLE t`.
     Statistics(ObjectName),
+    /// A SHOW of the regions of databases.
+    DatabaseRegions(super::ShowRegions),
     /// `SHOW LOCALITY`.
     Locality,
     /// `SHOW USERS` and `SHOW ROLES`.
@@ -182,6 +184,7 @@ impl<E: Display> Display for ShowStatement<E> {
             Self::DatabasePartitions(name) => write!(f, "PARTITIONS FROM DATABASE {name}"),
             Self::Partitions(of) => write!(f, "PARTITIONS FROM {of}"),
             Self::Regions => f.write_str("REGIONS FROM CLUSTER"),
+            Self::DatabaseRegions(show) => show.fmt(f),
             Self::Jobs(None) => f.write_str("JOBS"),
             Self::Jobs(Some(id)) => write!(f, "JOB {id}"),
             Self::Backup(show) => show.fmt(f),

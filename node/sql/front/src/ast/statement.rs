@@ -2,12 +2,13 @@
 
 use super::cursor::{Declare, Execute, Fetch, Prepare};
 use super::{
-    AccessStatement, AddPrimaryKey, AlterSequence, AlterTable, AsQuery, Cancel, CancelIds,
-    ColumnDef, ConfigureZone, Copy, CreateIndex, CreateSchema, CreateSequence, DataStatement,
-    Delete, DropBehavior, DropIndex, DropSchema, DropSequence, Expr, Ident, Insert, LikeClause,
-    ObjectName, OnCommit, PartitionBy, Persistence, Pos, Query, Relocate, RenameDatabase,
-    RenameSchema, Repartition, RoleSpec, Scatter, SetConstraints, SetSchema, SetValue, Show,
-    SplitAt, TableConstraint, UnsplitAt, Unsupported, Update,
+    AccessStatement, AddPrimaryKey, AlterLocality, AlterRegions, AlterSequence, AlterTable,
+    AsQuery, Cancel, CancelIds, ColumnDef, ConfigureZone, Copy, CreateIndex, CreateSchema,
+    CreateSequence, DataStatement, DatabaseRegions, Delete, DropBehavior, DropIndex, DropSchema,
+    DropSequence, Expr, Ident, Insert, LikeClause, Locality, ObjectName, OnCommit, PartitionBy,
+    Persistence, Pos, Query, Relocate, RenameDatabase, RenameSchema, Repartition, RoleSpec,
+    Scatter, SetConstraints, SetSchema, SetValue, Show, SplitAt, TableConstraint, UnsplitAt,
+    Unsupported, Update,
 };
 
 /// One statement.
@@ -89,6 +90,10 @@ pub enum Statement {
     AddPrimaryKey(AddPrimaryKey),
     /// `ALTER TABLE ... PARTITION BY`.
     Repartition(Box<Repartition>),
+    /// An ALTER DATABASE that changes its regions.
+    AlterRegions(Box<AlterRegions>),
+    /// An ALTER TABLE that changes its locality.
+    AlterLocality(Box<AlterLocality>),
     /// `ALTER TABLE ... SPLIT AT`.
     SplitAt(SplitAt),
     /// `ALTER TABLE ... UNSPLIT`.
@@ -223,6 +228,8 @@ pub struct CreateDatabase {
     pub if_not_exists: bool,
     /// `OWNER`.
     pub owner: Option<RoleSpec>,
+    /// The regions and their settings.
+    pub regions: DatabaseRegions,
 }
 
 /// A change of a session variable's default in one database.
@@ -290,7 +297,11 @@ pub struct CreateTable {
     pub on_commit: Option<OnCommit>,
     /// `PARTITION BY`, unless it is `NOTHING`.
     pub partition_by: Option<PartitionBy>,
-    /// Recognised but unimplemented clauses: `FAMILY`, `LOCALITY`.
+    /// `LOCALITY`.
+    pub locality: Option<Locality>,
+    /// The foreign key from which a row takes its region.
+    pub region_constraint: Option<Ident>,
+    /// Recognised but unimplemented clauses, such as `FAMILY`.
     pub unsupported: Vec<Unsupported>,
 }
 

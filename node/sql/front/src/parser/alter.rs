@@ -4,12 +4,12 @@
 use super::cursor::Cursor;
 use super::rename::rename;
 use super::{
-    alter_table, grant, partition, policy, role, schemas, sequence, session, unsupported,
+    alter_table, grant, partition, policy, regions, role, schemas, sequence, session, unsupported,
     user_type, view, zone,
 };
 use crate::ast::{
-    AlteredKind, Cancel, CancelIds, CancelKind, ControlJobs, Expr, JobCommand, Pos, Query,
-    RangeIds, Relocate, Repartition, Scatter, SplitAt, Statement, UnsplitAt, Unsupported,
+    AlterLocality, AlteredKind, Cancel, CancelIds, CancelKind, ControlJobs, Expr, JobCommand, Pos,
+    Query, RangeIds, Relocate, Repartition, Scatter, SplitAt, Statement, UnsplitAt,
 };
 use crate::error::{ParseError, Result};
 
@@ -39,7 +39,7 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
         }
         Some("PARTITION") => configure_zone(cursor, start),
         Some("DATABASE") if zone::is_configure_at(cursor, 3) => configure_zone(cursor, start),
-        Some("DATABASE") if changes_regions(cursor) => Ok(multi_region(cursor, start)),
+        Some("DATABASE") if regions::changes_regions(cursor) => regions::alter_database(cursor),
         Some("DATABASE") if changes_default(cursor) => session::database_default(cursor),
         Some("DATABASE") if cursor.peek_nth_word(3).as_deref() == Some("RENAME") => {
             schemas::rename_database(cursor)
@@ -59,19 +59,6 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
 fn changes_default(cursor: &Cursor<'_>) -> bool {
     matches!(cursor.peek_nth_word(3).as_deref(), Some("SET" | "RESET"))
         && cursor.peek_nth_word(4).as_deref() != Some("TABLESPACE")
-}
-
-/// Whether `ALTER DATABASE name` is followed by a multi-region clause.
-fn changes_regions(cursor: &Cursor<'_>) -> bool {
-    let word = |offset| cursor.peek_nth_word(offset).unwrap_or_default();
-    matches!(word(3).as_str(), "PRIMARY" | "SURVIVE" | "PLACEMENT")
-        || matches!(word(4).as_str(), "PRIMARY" | "SECONDARY" | "REGION")
-}
-
-fn multi_region(cursor: &mut Cursor<'_>, pos: Pos) -> Statement {
-    cursor.skip_rest();
-    let hint = Some("Place data with PARTITION BY and CONFIGURE ZONE.".to_owned());
-    Statement::Unsupported(Unsupported { feature: "multi-region databases".to_owned(), hint, pos })
 }
 
 /// Parses `ALTER target CONFIGURE ZONE ...`.
@@ -103,8 +90,12 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         let rows = Some(cursor.top_query()?);
         return Ok(Statement::UnsplitAt(UnsplitAt { of, rows, pos: start }));
     }
-    if cursor.eat_words(&["SET", "LOCALITY"]) {
-        return Ok(multi_region(cursor, start));
+    if is_table
+        && of.index.is_none()
+        && let Some(change) = regions::locality_change(cursor)?
+    {
+        let alter = AlterLocality { table: of.table, if_exists, change };
+        return Ok(Statement::AlterLocality(Box::new(alter)));
     }
     if cursor.eat_word("SCATTER") {
         let bounds = match cursor.eat_word("FROM") {

@@ -2,11 +2,12 @@
 
 use super::cursor::Cursor;
 use super::{
-    column, constraint, extension, index, partition, role, schemas, sequence, table_source,
-    unsupported, user_type, view,
+    column, constraint, extension, index, partition, regions, role, schemas, sequence,
+    table_source, unsupported, user_type, view,
 };
 use crate::ast::{
-    CreateDatabase, CreateTable, IndexKind, Persistence, Statement, TableConstraint, Unsupported,
+    CreateDatabase, CreateTable, DatabaseRegions, IndexKind, Persistence, Statement,
+    TableConstraint, Unsupported,
 };
 use crate::error::{ParseError, Result};
 use crate::lexer::Token;
@@ -141,6 +142,10 @@ fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()>
         let pos = cursor.pos();
         match cursor.peek_word().as_deref() {
             None => return cursor.expect_end(),
+            Some("WITH") if regions::has_region_constraint(cursor) => {
+                cursor.next();
+                table.region_constraint = Some(regions::region_constraint(cursor)?);
+            }
             Some("WITH") => {
                 cursor.next();
                 index::storage_parameters(cursor)?;
@@ -148,9 +153,9 @@ fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()>
             Some("PARTITION") if table.partition_by.is_none() => {
                 table.partition_by = partition::partition_by(cursor)?;
             }
-            Some("LOCALITY") => {
-                table.unsupported.push(Unsupported::new("LOCALITY", pos));
-                cursor.skip_rest();
+            Some("LOCALITY") if table.locality.is_none() => {
+                cursor.next();
+                table.locality = Some(regions::locality(cursor)?);
             }
             Some("INHERITS") => return Err(ParseError::unsupported("INHERITS", pos)),
             Some("INTERLEAVE") => {
@@ -171,14 +176,13 @@ fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
     let name = cursor.ident()?;
     let with = cursor.eat_word("WITH");
-    let (mut options, mut owner) = (0, None);
+    let (mut options, mut owner, mut regions) = (0, None, DatabaseRegions::default());
     loop {
         let pos = cursor.pos();
         let Some(option) = cursor.peek_word() else { break };
-        let multi_region =
-            matches!(option.as_str(), "PRIMARY" | "REGIONS" | "SURVIVE" | "PLACEMENT");
-        if multi_region || option == "SECONDARY" {
-            return Err(ParseError::unsupported("multi-region databases", pos));
+        if regions::database_clause(cursor, &mut regions)? {
+            options += 1;
+            continue;
         }
         if !matches!(
             option.as_str(),
@@ -223,5 +227,5 @@ fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if with && options == 0 {
         return cursor.syntax_here();
     }
-    Ok(Statement::CreateDatabase(CreateDatabase { name, if_not_exists, owner }))
+    Ok(Statement::CreateDatabase(CreateDatabase { name, if_not_exists, owner, regions }))
 }

@@ -3,7 +3,7 @@
 use super::cursor::Cursor;
 use crate::ast::{
     ColumnRef, CreateIndex, DropIndex, Expr, Ident, IndexColumn, IndexDef, IndexKind, ObjectName,
-    Pos, Statement,
+    Pos, REGION_CONSTRAINT_PARAMETER, Statement,
 };
 use crate::error::{ParseError, Result};
 use crate::lexer::Token;
@@ -108,6 +108,12 @@ pub(super) fn storage_parameters(cursor: &mut Cursor<'_>) -> Result<Vec<String>>
         // These parameters of CockroachDB delete rows, so they cannot be ignored.
         if name == "ttl" || name.starts_with("ttl_") {
             return Err(ParseError::unsupported("row-level TTL", pos));
+        }
+        if name == REGION_CONSTRAINT_PARAMETER {
+            return Err(ParseError::unsupported(
+                format!("{name} beside other parameters or actions"),
+                pos,
+            ));
         }
         // ON is a reserved word, so it is not an expression.
         if cursor.eat(Token::Eq) && !cursor.eat_word("ON") {

@@ -28,6 +28,7 @@ mod password;
 mod policy;
 mod primary;
 mod query;
+mod regions;
 mod rename;
 mod role;
 mod schemas;

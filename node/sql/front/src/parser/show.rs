@@ -1,7 +1,7 @@
 //! Parsing of SHOW statements.
 
 use super::cursor::Cursor;
-use super::{backup_argument, grant};
+use super::{backup_argument, grant, regions};
 use crate::ast::{Activity, Pos, RangesTarget, Show, Statement, TableOrIndex};
 use crate::error::{ParseError, Result};
 use crate::lexer::Token;
@@ -77,7 +77,7 @@ fn show_body(cursor: &mut Cursor<'_>) -> Result<Show> {
         "RANGE" => range_for_row(cursor),
         "ZONE" => zone(cursor),
         "PARTITIONS" => partitions(cursor),
-        "REGIONS" => regions(cursor, pos),
+        "REGIONS" | "SUPER" | "SURVIVAL" => show_regions(cursor),
         "JOB" | "JOBS" => jobs(cursor, pos),
         "SEQUENCES" => sequences(cursor, pos),
         "STATISTICS" => statistics(cursor, pos),
@@ -96,6 +96,14 @@ fn show_body(cursor: &mut Cursor<'_>) -> Result<Show> {
             Ok(Show::Types)
         }
         _ => variable(cursor, &head, pos),
+    }
+}
+
+fn show_regions(cursor: &mut Cursor<'_>) -> Result<Show> {
+    match regions::show(cursor)? {
+        Some(show) => Ok(Show::DatabaseRegions(show)),
+        None if cursor.eat_words(&["REGIONS", "FROM", "CLUSTER"]) => Ok(Show::Regions),
+        None => cursor.syntax_here(),
     }
 }
 
@@ -214,14 +222,6 @@ fn partitions(cursor: &mut Cursor<'_>) -> Result<Show> {
         return Ok(Show::DatabasePartitions(cursor.ident()?));
     }
     Ok(Show::Partitions(table_or_index(cursor)?))
-}
-
-fn regions(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
-    if cursor.eat_words(&["REGIONS", "FROM", "CLUSTER"]) {
-        return Ok(Show::Regions);
-    }
-    let hint = Some("SHOW REGIONS FROM CLUSTER lists the regions of the nodes.".to_owned());
-    Err(ParseError { hint, ..ParseError::unsupported("regions of databases", pos) })
 }
 
 /// Parses `JOBS` or `JOB number`.

@@ -39,6 +39,8 @@ pub(super) fn empty_table(name: ObjectName, persistence: Persistence) -> CreateT
         persistence,
         on_commit: None,
         partition_by: None,
+        locality: None,
+        region_constraint: None,
         unsupported: Vec::new(),
     }
 }

@@ -83,6 +83,8 @@ fn reparses(statement: &Statement) -> bool {
         | Statement::AddPrimaryKey(_)
         | Statement::AlterRelation(_)
         | Statement::Repartition(_)
+        | Statement::AlterRegions(_)
+        | Statement::AlterLocality(_)
         | Statement::SplitAt(_)
         | Statement::UnsplitAt(_)
         | Statement::Relocate(_)

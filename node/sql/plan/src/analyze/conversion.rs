@@ -125,10 +125,17 @@ impl Analyzer<'_> {
         e: &ast::Expr,
         is_new: bool,
     ) -> Result<Expr> {
+        let region_type = self.snapshot.region_type(table.database);
         let qualified = match e {
             // The assignment below would read it with the session's settings.
             ast::Expr::Literal(ast::Literal::String(_), _) if has_session_input(column.spec.ty) => {
                 parse_stored(&format!("{e}::{}", column.spec.ty.format_name()))?
+            }
+            ast::Expr::Case { .. }
+                if region_type.is_some_and(|it| it.is_used_by(column.spec.ty)) =>
+            {
+                let e = super::locality::with_region_literals(e.clone())?;
+                with_qualified_types(self.info, self.snapshot, table.database, &e)?
             }
             _ => with_qualified_types(self.info, self.snapshot, table.database, e)?,
         };

@@ -67,6 +67,7 @@ impl EarlyNeeds<'_> {
             S::AlterSequence(it) => [self.owner(&it.name), self.owned_by(&it.options)].concat(),
             S::AddPrimaryKey(it) => self.owner(&it.table),
             S::Policy(it) => self.owner(&it.table),
+            S::AlterLocality(it) => self.owner(&it.table),
             S::Repartition(it) => self.owner(&it.of.table),
             S::SplitAt(ast::SplitAt { of, .. }) | S::UnsplitAt(ast::UnsplitAt { of, .. }) => {
                 self.owner(&of.table)

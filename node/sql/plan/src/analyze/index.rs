@@ -235,6 +235,11 @@ impl Analyzer<'_> {
             scan.local_spans = self.local_spans(table).into();
         }
         scan.is_remote = self.is_remote(table);
+        if let Some(regions) = self.snapshot.regions(table.database) {
+            let gateway = self.info.env.node.region.as_deref();
+            scan.foreign_spans = regions.spans_barred_from(table, gateway).into();
+            scan.computed_region = self.computed_region(table)?.map(Arc::new);
+        }
         Ok(scan)
     }
 

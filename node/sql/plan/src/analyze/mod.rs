@@ -30,6 +30,7 @@ mod group;
 mod grouping_sets;
 mod index;
 mod join;
+mod locality;
 mod locked_items;
 mod locking;
 mod mutability;
@@ -81,6 +82,9 @@ pub use create_view::{new_condition, new_view};
 pub use early_needs::check_early_needs;
 pub use enums::{find_enum, named_enums, undefined_type, with_renamed_labels, with_renamed_types};
 pub use index::{add_index, is_index_name, readable_indexes};
+pub use locality::{
+    apply_locality, check_unplaced, missing_region_column, placed_error, set_region_constraint,
+};
 pub use names::{
     display_name, index_name, inspected_table, new_name, object_name, table_name,
     undefined_database, user_relation, user_table,

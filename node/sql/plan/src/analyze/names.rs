@@ -255,3 +255,20 @@ pub(super) fn column_id(table: &TableDesc, name: &ast::Ident, role: &str) -> Res
         .with_position(name.pos.0)
     })
 }
+
+/// Resolves a column that a key names.
+pub(super) fn key_column(
+    columns: &[crdb_sql_catalog::ColumnDesc],
+    name: &ast::Ident,
+    descending: bool,
+) -> Result<crdb_sql_catalog::KeyColumn> {
+    let column =
+        columns.iter().position(|c| c.name == name.value && c.is_public()).ok_or_else(|| {
+            SqlError::new(
+                SqlState::UNDEFINED_COLUMN,
+                format!("column \"{}\" named in key does not exist", name.value),
+            )
+            .with_position(name.pos.0)
+        })?;
+    Ok(crdb_sql_catalog::KeyColumn { column, descending })
+}

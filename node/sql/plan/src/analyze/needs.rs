@@ -47,6 +47,7 @@ pub fn show_needs(info: AnalysisContext<'_>, catalog: &CatalogData, show: &Show)
         Show::ClusterSetting { name, .. } if name == "version" => None,
         Show::ClusterSetting { .. } | Show::ClusterSettings { .. } => Some(VIEW_SETTINGS),
         Show::Schemas { database } => connect(database.as_ref().map_or(current, |it| &it.value)),
+        Show::DatabaseRegions(show) => show.database().and_then(|it| connect(&it.value)),
         Show::CreateDatabase { database } => connect(&database.value),
         // These list only the rows that the user may see.
         Show::Tables { .. }
@@ -129,7 +130,12 @@ pub fn statement_needs(statement: &Statement) -> Option<Vec<Need>> {
         S::CreateSequence(_) | S::AlterSequence(_) | S::DropSequence(_) | S::Policy(_) => {
             Vec::new()
         }
-        S::Analyze(_) | S::AddPrimaryKey(_) | S::Repartition(_) | S::Inspect(_) => Vec::new(),
+        S::Analyze(_)
+        | S::AddPrimaryKey(_)
+        | S::Repartition(_)
+        | S::AlterRegions(_)
+        | S::AlterLocality(_)
+        | S::Inspect(_) => Vec::new(),
         S::SplitAt(_) | S::UnsplitAt(_) | S::Scatter(_) | S::Copy(_) => Vec::new(),
         S::View(_) | S::Type(_) | S::CreateExtension(_) | S::DropExtension(_) => Vec::new(),
         // These check each role, object, job or session when they have found it.

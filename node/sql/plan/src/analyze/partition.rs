@@ -19,9 +19,10 @@ use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 use super::Analyzer;
 use super::context::AnalysisContext;
 use super::index::sync_primary_key_index;
+use super::names::key_column;
 use super::raw::{Raw, lower};
 use super::scope::{Clause, Scope};
-use super::table::{key_column, make_key};
+use super::table::make_key;
 
 /// The session variable that allows implicit columns although the cluster setting forbids them.
 const ALLOW_IMPLICIT: &str = "experimental_enable_implicit_column_partitioning";
@@ -33,6 +34,10 @@ pub fn apply_partitioning(
     table: &TableDesc,
     by: Option<&ast::PartitionBy>,
 ) -> Result<TableDesc> {
+    if table.is_regional_by_row() || by.is_some() && catalog.regions(table.database).is_some() {
+        return Err(SqlError::unsupported("PARTITION BY in a multi-region database")
+            .with_hint("Use LOCALITY to place the rows of a table."));
+    }
     let mut new = table.clone();
     new.primary.key = table.declared_key().to_vec();
     new.primary.partitioning =
@@ -189,6 +194,7 @@ impl Builder<'_> {
             is_range,
             tuples,
             auto_constraints: self.old.get(id).and_then(|old| old.auto_constraints.clone()),
+            ..Partition::default()
         });
         Ok(Parent { id: Some(id), columns: parent.columns + columns.len(), spans, key_bytes })
     }

@@ -17,8 +17,8 @@ use super::index::parse_stored;
 use super::mutability::is_mutable;
 use crate::optimize::plan_probe;
 use crate::physical::{
-    AlterationRules, ForeignKeyPlan, IndexWriter, KeyLookup, KeyProbe, Padding, Reference, RowLock,
-    TableRules, WriteRules,
+    AlterationRules, ForeignKeyPlan, IndexWriter, KeyLookup, KeyProbe, Padding, Reference,
+    RegionSource, RowLock, TableRules, WriteRules,
 };
 
 /// The kinds of change that a statement can make to a table's rows.
@@ -198,6 +198,7 @@ impl Analyzer<'_> {
             indexes: self.index_writers(table, None)?,
             foreign_keys: Vec::new(),
             references: Vec::new(),
+            region_source: None,
         };
         if changes.inserts || !changes.columns.is_empty() {
             rules.checks = self.checks(table)?;
@@ -210,6 +211,9 @@ impl Analyzer<'_> {
                 rules.foreign_keys.push(self.foreign_key_plan(table, parent, key)?);
             }
         }
+        if changes.inserts {
+            rules.region_source = self.region_source(table)?.map(Arc::new);
+        }
         if changes.deletes || !changes.columns.is_empty() {
             let keys = catalog.foreign_keys_to(table.id);
             for (child, key) in
@@ -219,6 +223,29 @@ impl Analyzer<'_> {
             }
         }
         Ok(rules)
+    }
+
+    /// Plans the lookup of a new row's region in its parent, if the table asks for that.
+    fn region_source(&mut self, table: &Arc<TableDesc>) -> Result<Option<RegionSource>> {
+        let key = table.elements.foreign_keys.iter().find(|it| it.infers_region);
+        let Some((key, parent)) =
+            key.and_then(|it| Some((it, self.snapshot.table_by_id(it.parent)?)))
+        else {
+            return Ok(None);
+        };
+        let Some((column, parent_column)) = table.region_column().zip(parent.region_column())
+        else {
+            return Ok(None);
+        };
+        let (own, referenced) = (
+            table.without_region_column(&key.columns),
+            parent.without_region_column(&key.parent_columns),
+        );
+        let types = column_types(parent, &referenced);
+        let mut parent = self.key_probe(parent, &referenced, &types, None)?;
+        parent.scan.need_columns_of(&Expr::Column(parent_column));
+        let child = self.key_probe(table, &own, &types, None)?;
+        Ok(Some(RegionSource { column, parent_column, child, parent }))
     }
 
     /// Plans the CHECK constraints of a table, sorted by name.

@@ -17,7 +17,10 @@ use super::constraint::add_constraint;
 use super::context::AnalysisContext;
 use super::enums::check_type_database;
 use super::index::is_name_taken;
-use super::names::{column_id, generated_name, new_name};
+use super::locality::{
+    apply_locality, implicit_region_column, restore_region_key, set_region_constraint,
+};
+use super::names::{column_id, generated_name, key_column, new_name};
 use super::table_source::{Like, query_columns};
 use super::{Analyzer, apply_partitioning};
 use crate::physical::Column;
@@ -39,6 +42,10 @@ pub fn new_table(
     let likes = create.like.iter().map(|clause| Like::resolve(info, snapshot, clause));
     let likes: Vec<Like<'_>> = likes.collect::<Result<_>>()?;
     let (mut columns, sequences) = new_columns(info, snapshot, (create, &likes), &name, result)?;
+    if let Some(def) = implicit_region_column(snapshot, name.database, create, &columns)? {
+        let id = u32::try_from(columns.len() + 1).unwrap_or(u32::MAX);
+        columns.push(new_column(info, snapshot, &def, id, name.database)?);
+    }
     let (key, key_name) = primary_key(create, &likes, &mut columns, &name.name)?;
     columns.iter().try_for_each(|it| check_type_database(snapshot, name.database, it.spec.ty))?;
     let mut desc = TableDesc {
@@ -76,6 +83,9 @@ pub fn new_table(
         }
     }
     let mut desc = apply_partitioning(info, snapshot, &desc, create.partition_by.as_ref())?;
+    if let Some(locality) = &create.locality {
+        desc = apply_locality(snapshot, &desc, locality)?;
+    }
     let constraints =
         create.columns.iter().flat_map(|def| &def.constraints).chain(&create.constraints);
     // A foreign key may reference a unique constraint that is declared after it.
@@ -98,6 +108,7 @@ pub fn new_table(
         comments.extend(like.add_elements(&mut desc)?);
     }
     keys.into_iter().try_for_each(|it| add(&mut desc, it))?;
+    set_region_constraint(snapshot, &mut desc, create.region_constraint.as_ref())?;
     Ok(NewTable { desc, sequences, comments })
 }
 
@@ -178,22 +189,6 @@ fn is_redundant(table: &TableDesc, constraint: &ast::TableConstraint) -> bool {
         || table.elements.indexes.iter().any(repeats)
 }
 
-pub(super) fn key_column(
-    columns: &[ColumnDesc],
-    name: &ast::Ident,
-    descending: bool,
-) -> Result<KeyColumn> {
-    let column =
-        columns.iter().position(|c| c.name == name.value && c.is_public()).ok_or_else(|| {
-            SqlError::new(
-                SqlState::UNDEFINED_COLUMN,
-                format!("column \"{}\" named in key does not exist", name.value),
-            )
-            .with_position(name.pos.0)
-        })?;
-    Ok(KeyColumn { column, descending })
-}
-
 /// Resolves the columns of a PRIMARY KEY clause.
 pub(super) fn key_columns(
     columns: &[ColumnDesc],
@@ -247,14 +242,16 @@ pub fn with_primary_key(
     let Some(old) = table.row_id_key() else {
         return Err(multiple_keys_error(&table.name).with_position(add.pos.0));
     };
-    if !table.primary.partitioning.partitions.is_empty() {
+    if !table.primary.partitioning.partitions.is_empty() && !table.is_regional_by_row() {
         return Err(SqlError::unsupported("ADD PRIMARY KEY on a partitioned table").with_hint(
             "Use PARTITION BY NOTHING first, and partition the table again afterwards.",
         ));
     }
     let mut new = table.clone();
     new.primary.key = key_columns(&new.columns, &add.columns, add.pos)?;
+    new.primary.partitioning.implicit_columns = 0;
     make_key(&mut new.columns, &new.primary.key)?;
+    restore_region_key(catalog, &mut new)?;
     if !new.is_key_column(old) && !is_used(table, old) {
         new.remove_column(old);
     }

@@ -145,7 +145,10 @@ impl Analyzer<'_> {
         table: &TableDesc,
         column: &ColumnDesc,
     ) -> Result<Option<ColumnDefault>> {
-        if column.is_public() {
+        let region = self.info.env.node.region.as_deref();
+        if let Some(region) = super::locality::default_region(self.snapshot, column, region) {
+            Ok(Some(ColumnDefault { calls: Vec::new(), value: Expr::Const(region), owner: None }))
+        } else if column.is_public() {
             self.plan_default(table, column)
         } else {
             self.owner_default(table, column)

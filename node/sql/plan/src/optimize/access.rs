@@ -6,6 +6,7 @@ use crdb_sql_catalog::distribution::FrequentValues;
 use crdb_sql_expr::{CmpOp, Expr, SortKey};
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::computed_region::implied_region;
 use super::cost::{
     Cost, KEYS_PER_ROUND_TRIP, LOCAL_ROUND_TRIP, LOCK, LOOKUP_SHARE, REMOTE_ROUND_TRIP, SEEK, float,
 };
@@ -452,6 +453,8 @@ impl Optimizer<'_> {
         let mut conditions: Vec<Expr> =
             logical.policy.iter().flatten().chain(&logical.conditions).cloned().collect();
         conditions.iter_mut().try_for_each(|e| bind(e, &own, &self.outer))?;
+        let region = implied_region(&logical.source, &conditions);
+        conditions.extend(region.filter(|_| self.settings.is_enabled));
         let mut scan = Scan { is_repeated: self.is_repeated, ..logical.source.clone() };
         scan.needed = logical.columns().map(|id| goal.needed.contains(&id)).collect();
         let policy = logical.policy.as_ref().and_then(|it| conditions.get(..it.len()));

@@ -18,6 +18,7 @@
 mod access;
 mod aggregate;
 mod cardinality;
+mod computed_region;
 mod cost;
 mod disjunctions;
 mod graph;

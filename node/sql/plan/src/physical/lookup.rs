@@ -2,6 +2,7 @@
 
 use crdb_keys::{Span, encoding as prim, layout};
 use crdb_sql_catalog::encoding::encode_key_datum;
+use crdb_sql_catalog::entry_prefix;
 use crdb_sql_expr::Expr;
 use crdb_value::{Datum, Row};
 
@@ -14,6 +15,8 @@ pub struct KeyLookup {
     /// For each leading key column, the index of its value among the join's values.
     value_indexes: Vec<usize>,
     fans_out: bool,
+    /// The index of the value that is the row's region, so that only one partition has to be read.
+    region_index: Option<usize>,
 }
 
 impl KeyLookup {
@@ -25,7 +28,8 @@ impl KeyLookup {
             let key = KeySpace { fans_out, ..scan.key_space() }.key();
             let place = |part: &Expr| exprs.clone().position(|e| e == part);
             let value_indexes: Vec<usize> = key.iter().map_while(place).collect();
-            (!value_indexes.is_empty()).then_some(Self { value_indexes, fans_out })
+            let region_index = scan.table.region_column().and_then(|at| place(&Expr::Column(at)));
+            (!value_indexes.is_empty()).then_some(Self { value_indexes, fans_out, region_index })
         })
     }
 
@@ -44,6 +48,12 @@ impl KeyLookup {
         self.padded_spans(scan, values, &[])
     }
 
+    /// Returns the prefix of the index entries in the region that `values` name, if they name one.
+    fn region_prefix(&self, scan: &Scan, values: &Row) -> Option<Vec<u8>> {
+        let partition = scan.table.region_partition(values.get(self.region_index?)?)?;
+        Some(entry_prefix(scan.table.id, scan.index()?.layout.desc.id, Some(partition.ordinal)))
+    }
+
     /// Like [`Self::spans`], for values that are stored with `padding`.
     pub fn padded_spans<'v>(
         &self,
@@ -56,7 +66,12 @@ impl KeyLookup {
         if prefixes.len() > 1 && prefixes.len().saturating_mul(values.len()) > scan.points {
             return vec![space.span()];
         }
-        let pairs = values.flat_map(|row| prefixes.iter().map(move |prefix| (prefix.clone(), row)));
+        let pairs = values.flat_map(|row| {
+            let only = self.region_prefix(scan, row);
+            let read =
+                prefixes.iter().filter(move |it| only.as_ref().is_none_or(|only| only == *it));
+            read.map(move |prefix| (prefix.clone(), row))
+        });
         let spans = pairs.map(|(mut key, row)| {
             for (place, column) in self.value_indexes.iter().zip(columns) {
                 let value = row.get(*place).unwrap_or(&Datum::Null);

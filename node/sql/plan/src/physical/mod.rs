@@ -54,5 +54,5 @@ pub(crate) use window::{Frame, RangeArithmetic};
 pub use window::{Ranking, Window, WindowFunction};
 pub use write::{
     ColumnDefault, Conflict, DeletePlan, ForeignKeyPlan, IndexWriter, InsertPlan, KeyProbe,
-    PolicyCheck, Reference, TableRules, UpdatePlan, WriteRules,
+    PolicyCheck, Reference, RegionSource, TableRules, UpdatePlan, WriteRules,
 };

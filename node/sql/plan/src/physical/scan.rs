@@ -72,6 +72,10 @@ pub struct Scan {
     pub(crate) partition_constraint: Option<Constraint>,
     /// The spans of the partitions whose leases belong in the gateway's region, sorted.
     pub local_spans: Arc<[Span]>,
+    /// The spans that a multi-region database keeps out of the gateway's region, sorted.
+    pub foreign_spans: Arc<[Span]>,
+    /// The expression that computes a row's region, if equal inputs always give it one result.
+    pub(crate) computed_region: Option<Arc<Expr>>,
     /// The residual condition, checked on each row.
     pub filter: Option<Expr>,
     /// The parts of `filter` that read no row. If one is not true, there is nothing to scan.
@@ -110,6 +114,8 @@ impl Scan {
             constraint: Constraint::default(),
             partition_constraint: None,
             local_spans: Arc::default(),
+            foreign_spans: Arc::default(),
+            computed_region: None,
             filter: None,
             one_time_filter: Vec::new(),
             order: ScanOrder::default(),
@@ -165,6 +171,20 @@ impl Scan {
         !self.local_spans.is_empty()
             && space.prefix_count() > 1
             && self.constraint.is_single_key(space)
+    }
+
+    /// Whether `key` is in a partition whose lease belongs in the gateway's region.
+    pub fn is_local(&self, key: &[u8]) -> bool {
+        let after = self.local_spans.partition_point(|it| *it.end <= *key);
+        self.local_spans.get(after).is_some_and(|it| it.contains_key(key))
+    }
+
+    /// Whether `span` may have rows that must not be stored in the gateway's region.
+    pub fn is_foreign(&self, span: &Span) -> bool {
+        let after = self.foreign_spans.partition_point(|it| it.end <= span.start);
+        self.foreign_spans
+            .get(after)
+            .is_some_and(|it| it.start <= span.start || it.start < span.end)
     }
 
     /// Whether a condition rejects every row. The spans must then not be computed, because it may

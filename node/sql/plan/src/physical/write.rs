@@ -148,6 +148,8 @@ pub struct TableRules {
     pub foreign_keys: Vec<Arc<ForeignKeyPlan>>,
     /// The foreign keys that reference the table.
     pub references: Vec<Arc<Reference>>,
+    /// The lookup of a new row's region in its parent.
+    pub region_source: Option<Arc<RegionSource>>,
 }
 
 impl TableRules {
@@ -241,6 +243,17 @@ impl KeyProbe {
         let columns = self.columns.iter().zip(&self.padding);
         columns.map(|(at, padding)| padding.strip(row.get(*at).unwrap_or(&Datum::Null))).collect()
     }
+}
+
+/// The foreign key from whose parents new rows take their region, without its region columns.
+#[derive(Debug)]
+pub struct RegionSource {
+    /// The position of the region column in the table.
+    pub column: usize,
+    /// Its position in the parent.
+    pub parent_column: usize,
+    pub child: KeyProbe,
+    pub parent: KeyProbe,
 }
 
 /// A foreign key, as seen from the table that it references.

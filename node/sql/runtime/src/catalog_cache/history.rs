@@ -58,6 +58,13 @@ impl CatalogHistory {
         Some(snapshot)
     }
 
+    /// Returns the cached form of `data`, if that version was current at or before `at`.
+    pub(super) fn find_since(&self, data: &CatalogData, at: Timestamp) -> Option<Arc<Snapshot>> {
+        let known = self.known.lock();
+        let found = known.iter().find(|k| k.snapshot.record_bytes == data.record_bytes);
+        found.filter(|k| k.from <= at).map(|k| Arc::clone(&k.snapshot))
+    }
+
     /// Returns the cached version that has this stored version record.
     pub(super) fn find_by_record(&self, record: &[u8]) -> Option<Arc<CatalogData>> {
         let known = self.known.lock();

@@ -75,6 +75,10 @@ impl CatalogLease {
         self.until.fetch_max(until.wall_nanos, Ordering::AcqRel);
     }
 
+    pub(super) fn shorten(&self, until: Timestamp) {
+        self.until.fetch_min(until.wall_nanos, Ordering::AcqRel);
+    }
+
     /// Ends the lease for good, so that callers stop waiting for its renewal.
     pub(super) fn end(&self) {
         self.until.store(ENDED, Ordering::Release);

@@ -13,7 +13,8 @@
 //! 3. A snapshot's deadline is the expiration of the node's liveness record. After the record has
 //!    expired, the deadline is extended only if the catalog, read under the next record, is
 //!    unchanged. A node that was considered dead therefore cannot write with a stale catalog when
-//!    it returns; see `lease`.
+//!    it returns; see `lease`. In an isolated region the deadline is later, and the catalog version
+//!    fence of the ranges takes its place.
 //! 4. No statement touches the rows of an offline table. So no row is written to the old index
 //!    after the switch to a new one, and the switch neither loses nor resurrects a row.
 
@@ -30,7 +31,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::hlc::Clock;
-use crdb_keys::{Timestamp, layout};
+use crdb_keys::{Timestamp, layout, nanos};
 use crdb_kv::{AsOf, nonblocking};
 use crdb_liveness::LivenessRecord;
 use crdb_proto::peer::CatalogUsersQuery;
@@ -58,6 +59,8 @@ struct State {
     older: Vec<OlderVersion>,
     /// The lease of the current liveness record.
     lease: Arc<CatalogLease>,
+    /// The expiration of that record.
+    expiration: Timestamp,
 }
 
 /// A node's cached view of the catalog.
@@ -122,21 +125,36 @@ impl Catalog {
         late_writes: LateWrites,
     ) -> Self {
         let lease = Arc::new(CatalogLease::new(Timestamp::ZERO, &timer, &limits));
-        let state = State { current: None, older: Vec::new(), lease };
+        let state = State { current: None, older: Vec::new(), lease, expiration: Timestamp::ZERO };
         let history = history::CatalogHistory::new(limits.history_versions);
         Self { kv, clock, timer, limits, state: Mutex::new(state), late_writes, history }
     }
 
-    /// See [`crate::node::NodeRuntime::set_liveness_expiration`].
-    pub(crate) fn set_liveness_expiration(&self, expiration: Timestamp) {
+    /// Records a new liveness record, which lets the node serve for `isolation` after it expires.
+    pub fn set_liveness(&self, expiration: Timestamp, isolation: Duration) {
         let mut state = self.state.lock();
-        if state.lease.is_valid_at(self.clock.now().wall_nanos) {
-            state.lease.renew(expiration);
+        let until = expiration.add_nanos(nanos(isolation));
+        if self.clock.now() < state.expiration {
+            state.lease.renew(until);
         } else {
             // The record expired, so other nodes may have changed the catalog without waiting for
             // this one. Existing snapshots keep their old deadline until the catalog is read again.
-            state.lease = Arc::new(CatalogLease::new(expiration, &self.timer, &self.limits));
+            state.lease = Arc::new(CatalogLease::new(until, &self.timer, &self.limits));
         }
+        state.expiration = expiration;
+    }
+
+    /// Shortens the lease before a liveness record is written that allows only `isolation`.
+    pub fn limit_isolation(&self, isolation: Duration) {
+        let state = self.state.lock();
+        state.lease.shorten(state.expiration.add_nanos(nanos(isolation)));
+    }
+
+    /// Returns the current snapshot if the liveness record has expired, and the node serves as part
+    /// of an isolated region.
+    fn isolated_snapshot(&self) -> Option<Arc<Snapshot>> {
+        let has_expired = self.clock.wall_nanos() >= self.state.lock().expiration.wall_nanos;
+        self.leased_snapshot().filter(|_| has_expired)
     }
 
     /// Returns the oldest version that a statement on this node uses or may start with, or 0 before
@@ -199,6 +217,10 @@ impl Catalog {
     pub async fn pin(&self) -> Result<Arc<Snapshot>> {
         // A session that has seen the rows of a transaction must also see its schema changes.
         if let Some(snapshot) = self.leased_snapshot().filter(|it| !it.has_pending_commit()) {
+            return Ok(snapshot);
+        }
+        // The commit cannot be looked up, but its locks still keep statements from its tables.
+        if let Some(snapshot) = self.isolated_snapshot() {
             return Ok(snapshot);
         }
         let mut left = self.limits.liveness_wait;
@@ -329,6 +351,11 @@ impl Catalog {
     pub async fn at(&self, as_of: AsOf) -> Result<Arc<Snapshot>> {
         if let Some(snapshot) = self.history.find(as_of.timestamp) {
             return Ok(snapshot);
+        }
+        // An isolated region has had one version since it last read the catalog.
+        let isolated = self.isolated_snapshot();
+        if let Some(found) = isolated.and_then(|it| self.history.find_since(&it, as_of.timestamp)) {
+            return Ok(found);
         }
         let missing = || {
             SqlError::new(

@@ -42,6 +42,8 @@ pub struct InventoryObject {
     pub spans: Vec<Span>,
     /// The name of the zone configuration that governs it, and then those of its parts.
     pub zones: Vec<String>,
+    /// The survival goal of a multi-region database.
+    pub survival_goal: Option<&'static str>,
 }
 
 /// A user's view of the cached catalog.
@@ -82,6 +84,7 @@ impl Inventory {
                 name: database.name.clone(),
                 spans,
                 zones: vec![self.zone_of(&ZoneObject::Database(Arc::clone(database)))],
+                survival_goal: database.regions.as_ref().map(|it| it.survival_goal()),
             });
             all.extend(tables);
         }
@@ -114,6 +117,7 @@ impl Inventory {
             name: table.name.clone(),
             spans: vec![layout::table_span(id)],
             zones,
+            survival_goal: None,
         })
     }
 

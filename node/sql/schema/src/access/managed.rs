@@ -155,7 +155,7 @@ impl SchemaChanger {
         Ok(DropUserResponse { changed: outcome.changed })
     }
 
-    /// Creates a database unless it exists, and then sets its owner and its dialect.
+    /// Creates a database unless it exists, and then sets its owner, dialect and regions.
     ///
     /// # Errors
     /// 42602 for its name, 22023 for the dialect, 42501, and 55000.
@@ -164,7 +164,7 @@ impl SchemaChanger {
         request: &ApplyDatabaseRequest,
         actor: &Actor,
     ) -> Result<ApplyDatabaseResponse> {
-        let ApplyDatabaseRequest { name, owner, dialect } = request;
+        let ApplyDatabaseRequest { name, owner, dialect, regions } = request;
         if name.is_empty() || name == SYSTEM || name.chars().any(char::is_control) {
             let message = format!("invalid or reserved database name {name:?}");
             return Err(SqlError::new(SqlState::INVALID_NAME, message));
@@ -177,7 +177,7 @@ impl SchemaChanger {
             if snapshot.database(name).is_none() {
                 rights.check(&[Need::system(SystemPrivilege::CreateDb)])?;
             }
-            rights.role()
+            Ok((rights.role()?, None))
         };
         let created = self.create_database(name, true, &creator).await?;
         let event = AuditEvent::new("apply_database", actor.clone())
@@ -196,9 +196,16 @@ impl SchemaChanger {
                 }
             })
             .await?;
+        let rights = |snapshot: &Snapshot| rights_of(actor, snapshot);
+        let (has_moved, survival_problems) = match regions {
+            Some(regions) => self.apply_regions((name, regions), &rights, &event).await?,
+            None => (false, Vec::new()),
+        };
         Ok(ApplyDatabaseResponse {
-            changed: created || outcome.changed,
+            changed: created || outcome.changed || has_moved,
             owner_missing: outcome.value,
+            has_regions: regions.is_some(),
+            survival_problems,
         })
     }
 }

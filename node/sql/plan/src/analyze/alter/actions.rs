@@ -10,6 +10,7 @@ use super::draft::{Drafter, TableDraft};
 use super::keys::{rename_constraint, validate_constraint};
 use crate::analyze::context::AnalysisContext;
 use crate::analyze::conversion::conversion_settings;
+use crate::analyze::locality::restore_region_key;
 
 /// The passes in which PostgreSQL applies actions, whatever their order in the statement.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +82,7 @@ pub fn draft_alteration(
         }
     }
     drafter.finish_key();
+    restore_region_key(catalog, &mut drafter.draft.target)?;
     drafter.finish_types()?;
     drafter.finish_validation();
     drafter.finish_settings()?;

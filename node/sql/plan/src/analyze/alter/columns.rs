@@ -295,6 +295,11 @@ impl Drafter<'_> {
     }
 
     pub(super) fn drop_expression(&mut self, at: usize, if_exists: bool) -> Result<()> {
+        // Statements that still trust the expression would miss the rows that contradict it.
+        if self.draft.target.region_column() == Some(at) && self.column(at)?.generated.is_some() {
+            return Err(SqlError::unsupported("DROP EXPRESSION of the region column")
+                .with_hint("Give the table another locality first."));
+        }
         if self.column_mut(at)?.generated.take().is_some() {
             return Ok(());
         }

@@ -175,14 +175,16 @@ impl Drafter<'_> {
 
     /// Leaves the target without a key. Unless it gets another, `finish_key` adds a row id.
     pub(super) fn drop_primary_key(&mut self) -> Result<()> {
-        if !self.table.primary.partitioning.partitions.is_empty() {
+        if !self.table.primary.partitioning.partitions.is_empty()
+            && !self.table.is_regional_by_row()
+        {
             return Err(SqlError::unsupported("changing the primary key of a partitioned table")
                 .with_hint(
                     "Use PARTITION BY NOTHING first, and partition the table again afterwards.",
                 ));
         }
         let primary = &mut self.draft.target.primary;
-        (primary.key, primary.name) = Default::default();
+        (primary.key, primary.name, primary.partitioning.implicit_columns) = Default::default();
         Ok(())
     }
 
