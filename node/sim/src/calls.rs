@@ -40,15 +40,19 @@ impl World {
 
     /// Checks a served request against the lease oracle.
     pub(crate) fn check_served(&mut self, served: &ServedRequest) -> Result<(), String> {
-        let ServedRequest { node, range, lease, timestamp, present, nearest } = *served;
+        let ServedRequest { node, range, lease, timestamp, present, nearest, is_intent } = *served;
         let Some(sequence) = lease else {
-            if nearest && !present {
+            if nearest && (!present || self.plan.global_reads) {
                 // A follower read needs no lease. The final checks verify its result.
                 self.stats.follower_reads += 1;
                 return Ok(());
             }
             return Err(format!("s{} served {range} without its lease", node + 1));
         };
+        // With global reads an intent is in the future, where a later lease may read.
+        if is_intent && self.plan.global_reads {
+            return Ok(());
+        }
         self.oracle.record_served(range, sequence, node, timestamp, present)
     }
 

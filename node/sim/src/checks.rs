@@ -17,7 +17,9 @@ use crate::client::parse;
 use crate::client_state::WriteOutcome;
 use crate::history;
 use crate::ids::index_of;
-use crate::replica_state::{ReplicaState, check_newest_version, decode_applied_index, dump};
+use crate::replica_state::{
+    ReplicaState, check_newest_version, decode_applied_index, dump_families,
+};
 use crate::world::{Phase, World};
 
 /// The status of one range on each store that has it.
@@ -170,7 +172,9 @@ impl World {
         let mut found: BTreeMap<u64, (usize, Timestamp)> = BTreeMap::new();
         for (at, key) in self.keys.iter().enumerate() {
             let engine = self.serving_engine(key)?;
-            for (engine_key, value) in dump(&engine.snapshot(), &Span::point(key.clone()))? {
+            // The key may also be the anchor of a transaction's record.
+            let (span, versions) = (Span::point(key.clone()), [crdb_storage::Family::State]);
+            for (engine_key, value) in dump_families(&engine.snapshot(), &span, &versions)? {
                 let (_, timestamp) =
                     mvcc::decode_version_key(&engine_key).map_err(|error| error.to_string())?;
                 let value = parse(value.get(1..).unwrap_or_default())?;

@@ -113,6 +113,8 @@ pub(crate) struct Runtime {
     rng: Mutex<Rng>,
     requests: Mutex<Vec<TaskRequest>>,
     woken: Mutex<Vec<u64>>,
+    /// The highest closed timestamp that any replica of each range has served with.
+    pub(crate) closed: Mutex<std::collections::BTreeMap<crdb_keys::RangeId, crdb_keys::Timestamp>>,
 }
 
 impl Runtime {
@@ -125,6 +127,7 @@ impl Runtime {
             rng: Mutex::new(Rng::new(seed ^ 0x5eed_0f7a_5c5c_0001)),
             requests: Mutex::default(),
             woken: Mutex::default(),
+            closed: Mutex::default(),
         })
     }
 

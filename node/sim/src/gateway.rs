@@ -29,6 +29,9 @@ pub(crate) struct SimTransport {
     /// The monotonic clock's reading at time zero.
     pub(crate) mono_origin: u64,
     pub(crate) monitor: Arc<Mutex<HealthMonitor>>,
+    /// Whether the gateway assumes global reads, which the stores may have turned off. It then
+    /// also treats one group of keys as confined.
+    pub(crate) has_global_reads: bool,
 }
 
 impl Transport for SimTransport {
@@ -61,6 +64,19 @@ impl Transport for SimTransport {
             }
             Ok(response)
         })
+    }
+
+    fn has_global_reads(&self, key: &[u8]) -> bool {
+        self.has_global_reads && key >= b"\x03z".as_slice()
+    }
+
+    fn confined_span(&self, key: &[u8]) -> Option<crdb_keys::Span> {
+        let span = crdb_keys::Span::new("\x04z", "\x04{");
+        (self.has_global_reads && span.contains_key(key)).then_some(span)
+    }
+
+    fn may_store_at(&self, place: &[u8], key: &[u8]) -> bool {
+        self.confined_span(key).is_none() || self.confined_span(place).is_some()
     }
 
     fn is_silent(&self, node: NodeId) -> bool {

@@ -192,6 +192,8 @@ impl Node {
             clock,
             mono_origin,
             monitor: Arc::clone(&self.monitor),
+            // A gateway that does not know of them yet must be correct too.
+            has_global_reads: plan.global_reads && !bits.is_multiple_of(5),
         };
         let heard = std::mem::take(&mut self.heard);
         let gateway =

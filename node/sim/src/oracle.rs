@@ -118,6 +118,8 @@ pub(crate) struct ServedRequest {
     pub(crate) present: bool,
     /// Whether the request allowed a follower read.
     pub(crate) nearest: bool,
+    /// Whether it wrote for a transaction.
+    pub(crate) is_intent: bool,
 }
 
 #[cfg(test)]

@@ -130,6 +130,7 @@ pub(crate) struct Plan {
     /// Whether the run has no lease transfers, so that the oracle can compare the leases'
     /// intervals. A stalled sync ends that.
     pub(crate) steady: bool,
+    pub(crate) global_reads: bool,
     /// The percentage of requests for which the gateway's cached leaseholder is set to a random
     /// store.
     pub(crate) stray: u32,
@@ -184,6 +185,7 @@ impl Plan {
             long_pause: if rng.chance(30) { 1_500 * MS } else { 20 * MS },
             timed_reads: if rng.chance(50) { 30 } else { 5 },
             steady: rng.chance(50),
+            global_reads: false,
             stray: 25,
             future_reads: rng.chance(30),
             txn_clients: if rng.chance(15) { 0 } else { 1 + rng.index(4) },
@@ -457,6 +459,11 @@ pub(crate) struct WorkloadMix {
 /// Whether the run of `seed` draws zone configurations.
 pub(crate) fn has_zone_configs(seed: u64) -> bool {
     seed.is_multiple_of(8)
+}
+
+/// Whether the run of `seed` turns global reads on, and then off and on at random.
+pub(crate) fn has_global_reads(seed: u64) -> bool {
+    seed % 13 == 4
 }
 
 /// Whether the run of `seed` concentrates on quiescence.

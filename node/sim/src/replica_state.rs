@@ -138,9 +138,18 @@ pub(crate) fn decode_applied_index(applied: &[u8]) -> Option<u64> {
 }
 
 pub(crate) fn dump(snapshot: &MemorySnapshot, span: &Span) -> Result<Vec<(Bytes, Bytes)>, String> {
+    dump_families(snapshot, span, &[Family::State, Family::Lock])
+}
+
+/// Like [`dump`], for some of the column families.
+pub(crate) fn dump_families(
+    snapshot: &MemorySnapshot,
+    span: &Span,
+    families: &[Family],
+) -> Result<Vec<(Bytes, Bytes)>, String> {
     let (start, end) = mvcc::engine_span(span);
     let mut all = Vec::new();
-    for family in [Family::State, Family::Lock] {
+    for family in families.iter().copied() {
         snapshot
             .scan(family, &start, &end, &mut |key, value| {
                 all.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));

@@ -41,6 +41,14 @@ impl RequestServer {
         self.runtime.trace(|| format!("s{me} for s{from} begins {asked}"));
         let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
         let closed = self.store.closed_timestamp_of(range).unwrap_or_default();
+        // What one replica has closed binds every later leaseholder.
+        let closed = *self
+            .runtime
+            .closed
+            .lock()
+            .entry(range)
+            .and_modify(|it| *it = closed.max(*it))
+            .or_insert(closed);
         let puts_only =
             batch.requests.iter().all(|it| matches!(it.kind, Some(kv::request::Kind::Put(_))));
         let host = SimEvalHost { lease: Mutex::new(None), proposed: false.into(), server: self };
@@ -73,6 +81,7 @@ impl RequestServer {
                 timestamp,
                 present,
                 nearest,
+                is_intent: matches!(kind, ServedAs::Write { present: false }),
             })));
         }
         let response = Box::new(response);

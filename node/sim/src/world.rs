@@ -23,7 +23,7 @@ use crate::network::Network;
 use crate::node::Node;
 use crate::oracle::Oracle;
 use crate::outcome::{Outcome, Stats};
-use crate::plan::{Options, Plan, has_quiescence, has_stalls, has_zone_configs};
+use crate::plan::{Options, Plan, has_global_reads, has_quiescence, has_stalls, has_zone_configs};
 use crate::replica_state::ReplicaStates;
 use crate::rng::Rng;
 use crate::scenario::Outage;
@@ -130,11 +130,16 @@ impl World {
     fn new(seed: u64, options: Options) -> Self {
         let mut rng = Rng::new(seed);
         let mut plan = Plan::new(&mut rng);
-        let zone = has_zone_configs(seed).then(crdb_allocator::SpanConfig::default);
+        // The runs that measure the time of a recovery have no commit waits.
+        let global_reads =
+            has_global_reads(seed) && !has_gray_failure(seed) && !crate::has_outage(seed);
+        let zone = (has_zone_configs(seed) || global_reads)
+            .then(|| crdb_allocator::SpanConfig { global_reads, ..Default::default() });
         if zone.is_some() {
             // A new learner may replace the leaseholder, which then hands its lease over.
             (plan.stores, plan.steady) = (5, false);
         }
+        plan.global_reads = global_reads;
         let outage = Outage::of(seed, &mut rng);
         if let Some(outage) = &outage {
             plan = outage.plan(plan, &mut rng);

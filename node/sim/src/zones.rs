@@ -3,6 +3,7 @@
 //! Each store is a zone of its own. A run keeps three voters, so that it survives a lost disk, and
 //! draws non-voters, a voter constraint and a lease preference. Stores learn of a change at
 //! different times, as they do through the catalog.
+//! Some more runs also have global reads.
 
 use std::sync::Arc;
 
@@ -21,7 +22,9 @@ pub(crate) fn tier(index: usize) -> (String, String) {
 impl World {
     /// Sends the current configuration to some stores, and occasionally draws a new one.
     pub(crate) fn reconfigure(&mut self) {
-        let Some(config) = self.zone.clone() else { return };
+        let Some(mut config) = self.zone.clone() else { return };
+        // The sweep has too many transactions for each to wait.
+        config.global_reads &= self.phase != Phase::Sweeping;
         let configs = Arc::new(SpanConfigs::new(config, []));
         let faulty = self.phase == Phase::Faulty;
         for index in 0..self.nodes.len() {
@@ -36,6 +39,7 @@ impl World {
                 non_voters,
                 voter_constraints: self.random_zone_constraint(Some(1)),
                 lease_preferences: self.random_zone_constraint(None),
+                global_reads: self.plan.global_reads && self.rng.chance(85),
                 ..SpanConfig::default()
             };
             self.trace(|| format!("the zone is now {config:?}"));
