@@ -90,6 +90,16 @@ pub(crate) trait Dataset: Send + Sync + 'static {
     /// Generates the batch with this number.
     fn batch(&self, number: u64, rng: &mut StdRng) -> Vec<Rows>;
 
+    /// The statements that prepare the database for the tables.
+    fn database_statements(&self, _database: &str) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Adapts one of the statements that create a table.
+    fn create_statement(&self, _table: &str, statement: &str) -> String {
+        statement.to_owned()
+    }
+
     /// The keys at which crdb splits the first table.
     fn split_keys(&self) -> Vec<u64> {
         Vec::new()
@@ -131,7 +141,7 @@ pub(crate) async fn init<D: Dataset>(
         return Err(Error::Failed { message, hint: "leave out --splits and --ranges." });
     }
     let sessions = Session::open_many(cluster, args.concurrency, Isolation::ReadCommitted).await?;
-    create_tables(&mut client, D::TABLES, args.drop).await?;
+    create_tables(&mut client, &dataset, args.drop).await?;
     if let Some(table) = D::TABLES.first() {
         for key in split_keys {
             client.run(&format!("ALTER TABLE {} SPLIT AT VALUES ({key})", table.name)).await?;
@@ -147,9 +157,13 @@ pub(crate) async fn init<D: Dataset>(
     Ok(())
 }
 
-async fn create_tables(client: &mut Client, tables: &[Table], may_drop: bool) -> Result<(), Error> {
+async fn create_tables<D: Dataset>(
+    client: &mut Client,
+    dataset: &D,
+    may_drop: bool,
+) -> Result<(), Error> {
     let mut existing = Vec::new();
-    for Table { name, .. } in tables {
+    for Table { name, .. } in D::TABLES {
         let found = client.execute("SELECT to_regclass($1)", &[name]).await?;
         if nullable::<String>(&first_row(found, "to_regclass")?, 0)?.is_some() {
             existing.push(*name);
@@ -165,8 +179,14 @@ async fn create_tables(client: &mut Client, tables: &[Table], may_drop: bool) ->
         }
         client.run(&format!("DROP TABLE {names}")).await?;
     }
-    for statement in tables.iter().flat_map(|table| table.create) {
-        client.run(statement).await?;
+    let database = first_row(client.run("SELECT current_database()").await?, "the database")?;
+    let mut statements =
+        dataset.database_statements(&crate::value::column::<String>(&database, 0)?);
+    for table in D::TABLES {
+        statements.extend(table.create.iter().map(|it| dataset.create_statement(table.name, it)));
+    }
+    for statement in statements {
+        client.run(&statement).await?;
     }
     Ok(())
 }

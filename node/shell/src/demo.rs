@@ -8,6 +8,8 @@ Demo cluster
   \demo ls          list the nodes with their addresses
   \demo stop WHAT   stop nodes at once, as a crash would; WHAT is a node, a zone or a region
   \demo start WHAT  start them again
+  \demo isolate REGION    with --global, cut the region's links to the others
+  \demo reconnect REGION  restore them
 ";
 
 /// A `\demo` command.

@@ -308,6 +308,7 @@ fn config(
         external_io_dir: args.external_io_dir.clone(),
         open_files: crdb_server::raise_open_files_limit(),
         max_offset: args.max_offset,
+        redirects: crdb_server::Redirects::default(),
         audit_log: AuditLog::default(),
         auto_finalize: !args.no_auto_finalize,
         build_tag: super::version::build_tag(),

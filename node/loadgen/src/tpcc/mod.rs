@@ -12,6 +12,7 @@
 mod conditions;
 mod new_order;
 mod population;
+mod regions;
 mod scale;
 mod schema;
 mod terminal;
@@ -21,6 +22,7 @@ use clap::ArgAction;
 use crdb_shell::Environment;
 
 use self::population::Population;
+use self::regions::{Regions, SurvivalGoal};
 use self::scale::{DISTRICTS, NAME, RunConstants, Scale};
 use self::terminal::Terminal;
 use crate::check::{self, CheckArgs};
@@ -45,6 +47,12 @@ pub(crate) struct InitFlags {
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=300))]
     scale_down: u32,
+    /// Regions among which the warehouses are divided; the first is the primary region
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    regions: Vec<String>,
+    /// The failure that the database survives
+    #[arg(long, value_name = "GOAL", default_value = "zone", requires = "regions")]
+    survival_goal: SurvivalGoal,
     #[command(flatten)]
     common: InitArgs,
 }
@@ -60,6 +68,9 @@ pub(crate) struct RunFlags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t = true)]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     wait: bool,
+    /// Run only the terminals of the warehouses in this region of `init --regions`
+    #[arg(long, value_name = "NAME")]
+    region: Option<String>,
     #[command(flatten)]
     common: RunArgs,
 }
@@ -69,19 +80,25 @@ pub(crate) async fn init(
     environment: Environment<'_>,
     out: &mut String,
 ) -> Result<(), Error> {
-    let population = Population(Scale::new(flags.warehouses, flags.scale_down));
+    if flags.regions.len() > flags.warehouses as usize {
+        let count = flags.regions.len();
+        return Err(Error::InvalidFlags(format!(
+            "{count} regions need --warehouses={count} or more"
+        )));
+    }
+    let regions = Regions { names: flags.regions.clone(), goal: flags.survival_goal };
+    let population = Population(Scale::new(flags.warehouses, flags.scale_down), regions);
     load::init(population, &flags.common, environment, out).await
 }
 
 pub(crate) async fn run(
-    RunFlags { warehouses, wait, common }: &RunFlags,
+    RunFlags { warehouses, wait, region, common }: &RunFlags,
     environment: Environment<'_>,
     out: &mut String,
 ) -> Result<(), Error> {
     let (cluster, mut client) =
         common.cluster.connect(NAME, environment, MissingDatabase::Fail).await?;
     let loaded = Scale::read(&mut client).await?;
-    drop(client);
     let warehouses = warehouses.unwrap_or(loaded.warehouses);
     if warehouses > loaded.warehouses {
         return Err(Error::Failed {
@@ -90,12 +107,26 @@ pub(crate) async fn run(
         });
     }
     let scale = Scale { warehouses, ..loaded };
+    let homes = match region {
+        Some(region) => regions::warehouses_in(&mut client, region, warehouses).await?,
+        None => 1..=warehouses,
+    };
+    drop(client);
+    let (first_home, warehouses) = (*homes.start(), homes.end() + 1 - homes.start());
     let default = DEFAULT_CONCURRENCY.max(warehouses * SESSIONS_PER_WAREHOUSE);
     let sessions = common.concurrency.unwrap_or(default);
     let terminals = if *wait { warehouses * DISTRICTS } else { sessions };
     let seed = common.draw_seed();
     let constants = RunConstants::draw(&mut Stream::Constants.rng(seed));
-    let terminal = |number| Terminal { scale, constants, number, terminals, is_paced: *wait };
+    let terminal = |number| Terminal {
+        scale,
+        constants,
+        first_home,
+        homes: warehouses,
+        number,
+        terminals,
+        is_paced: *wait,
+    };
     let workers = (0..terminals).map(terminal).collect();
     run::run(Plan { cluster, sessions: sessions.min(terminals), workers, seed }, common, out).await
 }

@@ -10,6 +10,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
+use super::regions::Regions;
 use super::scale::{DISTRICTS, LOAD_LAST_NAME_CONSTANT, NAME, ORDER_LINES, Scale, last_name};
 use super::schema;
 use crate::load::{self, Dataset, Rows, Table};
@@ -22,11 +23,19 @@ const BATCH_ITEMS: u64 = 2500;
 const FIRST_PAYMENT: Cents = Cents(1000);
 const NULL: &str = "\\N";
 
-pub(super) struct Population(pub(super) Scale);
+pub(super) struct Population(pub(super) Scale, pub(super) Regions);
 
 impl Dataset for Population {
     const NAME: &str = NAME;
     const TABLES: &[Table] = schema::TABLES;
+
+    fn database_statements(&self, database: &str) -> Vec<String> {
+        self.1.statements(database)
+    }
+
+    fn create_statement(&self, table: &str, statement: &str) -> String {
+        self.1.localize(table, statement, self.0.warehouses)
+    }
 
     fn batches(&self) -> u64 {
         self.item_batches() + u64::from(self.0.warehouses) * self.warehouse_batches() + 1
@@ -192,7 +201,10 @@ mod tests {
     use crate::random::Stream;
 
     fn generate(scale: Scale, seed: u64) -> Vec<Rows> {
-        let population = Population(scale);
+        let population = Population(
+            scale,
+            Regions { names: Vec::new(), goal: super::super::SurvivalGoal::Zone },
+        );
         let batch = |number| population.batch(number, &mut Stream::Batch(number).rng(seed));
         (0..population.batches()).flat_map(batch).collect()
     }

@@ -27,6 +27,9 @@ const MAX_THINK_FACTOR: f64 = 10.0;
 pub(super) struct Terminal {
     pub(super) scale: Scale,
     pub(super) constants: RunConstants,
+    /// The first of the warehouses that have terminals in this run, and their number.
+    pub(super) first_home: u32,
+    pub(super) homes: u32,
     /// Its number, from 0.
     pub(super) number: u32,
     pub(super) terminals: u32,
@@ -51,7 +54,7 @@ impl Worker for Terminal {
             }
             _ => {
                 // Each terminal of a warehouse watches the stock of one district (2.8.1.1).
-                let id = self.number / self.scale.warehouses % DISTRICTS + 1;
+                let id = self.number / self.homes % DISTRICTS + 1;
                 let (district, threshold) = (District { warehouse, id }, rng.random_range(10..=20));
                 (STOCK_LEVEL, 2, 5.0, Input::StockLevel { district, threshold })
             }
@@ -75,9 +78,9 @@ impl Terminal {
     /// Returns the terminal's warehouse. If there are fewer terminals than warehouses, each has
     /// several and draws one, so that all data is used.
     fn home_warehouse(&self, rng: &mut StdRng) -> u32 {
-        let first = self.number % self.scale.warehouses;
-        let count = (self.scale.warehouses - first).div_ceil(self.terminals);
-        first + self.terminals * rng.random_range(0..count) + 1
+        let first = self.number % self.homes;
+        let count = (self.homes - first).div_ceil(self.terminals);
+        first + self.terminals * rng.random_range(0..count) + self.first_home
     }
 
     /// Draws a warehouse other than `home`, if there is one.
@@ -140,7 +143,15 @@ mod tests {
     fn steps(warehouses: u32, number: u32, terminals: u32, count: usize) -> Vec<Step<Input>> {
         let mut rng = Stream::Inputs(number).rng(crdb_testkit::seed());
         let (scale, constants) = (Scale::new(warehouses, 1), RunConstants::draw(&mut rng));
-        let mut terminal = Terminal { scale, constants, number, terminals, is_paced: true };
+        let mut terminal = Terminal {
+            scale,
+            constants,
+            first_home: 1,
+            homes: warehouses,
+            number,
+            terminals,
+            is_paced: true,
+        };
         (0..count).map(|_| terminal.next(&mut rng)).collect()
     }
 

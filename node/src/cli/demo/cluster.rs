@@ -10,6 +10,7 @@ use crdb_shell::DemoReply;
 use crdb_shell::render::{Column, Format, render};
 use tokio::time::Instant;
 
+use super::links::Links;
 use crate::cli::failure::Failure;
 use crate::cli::output::notice;
 use crate::cli::{limits, version};
@@ -32,11 +33,16 @@ pub(super) struct Layout {
     /// At least one.
     pub(super) regions: Vec<String>,
     pub(super) sql_port: Option<u16>,
+    /// Whether the regions are far apart.
+    pub(super) is_global: bool,
 }
 
 /// The nodes of a demo, in the order of their ids.
 #[derive(Default)]
-pub(super) struct DemoCluster(Vec<DemoNode>);
+pub(super) struct DemoCluster {
+    nodes: Vec<DemoNode>,
+    links: Option<Links>,
+}
 
 struct DemoNode {
     id: u16,
@@ -56,8 +62,12 @@ fn start(config: &NodeConfig) -> Result<Node, StartError> {
 impl DemoCluster {
     /// Starts the nodes one after another, so that their ids follow their order.
     pub(super) async fn create(&mut self, layout: &Layout) -> Result<(), Failure> {
+        self.links = layout.is_global.then(Links::default);
         for id in 1..=layout.nodes {
             let mut config = configure(layout, id, self.join_mode(&[]).map_err(Failure::new)?)?;
+            let region = config.locality.first().map(|it| it.1.clone()).unwrap_or_default();
+            config.redirects =
+                self.links.as_ref().map(|it| it.redirects(&region)).unwrap_or_default();
             let started = match start(&config) {
                 // The user did not choose the port, so any free one will do.
                 Err(StartError::Bind(error)) if error.in_use() && layout.sql_port.is_none() => {
@@ -68,7 +78,11 @@ impl DemoCluster {
             let node = started.map_err(|error| Failure::new(error.to_string()))?;
             config.listen = node.rpc_address().clone();
             config.http = HttpAddress::Exact(node.http_address().clone());
-            self.0.push(DemoNode { id, config, running: Some(node) });
+            if let Some(links) = &mut self.links {
+                let added = links.add(&region, &config.listen.to_string()).await;
+                added.map_err(|error| Failure::new(format!("cannot start a proxy: {error}")))?;
+            }
+            self.nodes.push(DemoNode { id, config, running: Some(node) });
             if let Some(node) = self.running().last() {
                 node.serving().await.map_err(|error| Failure::new(error.to_string()))?;
             }
@@ -76,6 +90,7 @@ impl DemoCluster {
         if tokio::time::timeout(SPREAD_TIMEOUT, self.spread_over_regions()).await.is_err() {
             notice("WARNING: some ranges do not survive the loss of a region yet.");
         }
+        self.links.iter().for_each(Links::start_delays);
         Ok(())
     }
 
@@ -83,10 +98,10 @@ impl DemoCluster {
     /// first replicas, and may all be in one region.
     async fn spread_over_regions(&self) {
         let mut regions = BTreeMap::<_, Vec<u32>>::new();
-        for node in &self.0 {
+        for node in &self.nodes {
             regions.entry(node.config.locality.first()).or_default().push(node.id.into());
         }
-        let can_spread = regions.len() >= 3 && regions.len() < self.0.len();
+        let can_spread = regions.len() >= 3 && regions.len() < self.nodes.len();
         let Some(node) = self.running().last().filter(|_| can_spread) else { return };
         node.settled().await;
         let mut ticks = tokio::time::interval(SPREAD_POLL_INTERVAL);
@@ -104,7 +119,8 @@ impl DemoCluster {
     /// Returns the mode that joins the running nodes and those in `starting`. The port of any other
     /// node may belong to another cluster by now.
     fn join_mode(&self, starting: &[u16]) -> Result<StartMode, String> {
-        let peers = self.0.iter().filter(|it| it.running.is_some() || starting.contains(&it.id));
+        let peers =
+            self.nodes.iter().filter(|it| it.running.is_some() || starting.contains(&it.id));
         let addresses: Vec<_> = peers.map(|node| node.config.listen.to_string()).collect();
         if addresses.is_empty() {
             return Ok(StartMode::SingleNode);
@@ -114,7 +130,7 @@ impl DemoCluster {
     }
 
     pub(super) fn running(&self) -> impl Iterator<Item = &Node> {
-        self.0.iter().filter_map(|node| node.running.as_ref())
+        self.nodes.iter().filter_map(|node| node.running.as_ref())
     }
 
     /// Stops the nodes concurrently, so that none tries to transfer its leases.
@@ -131,6 +147,14 @@ impl DemoCluster {
             Some(("stop" | "shutdown", names @ [_, ..])) => self.stop(&self.select(names)?).await?,
             Some(("start" | "restart", names @ [_, ..])) => {
                 self.restart(&self.select(names)?).await?
+            }
+            Some((verb @ ("isolate" | "reconnect"), [region])) => {
+                let links = self.links.as_ref().ok_or("this needs crdb demo --global")?;
+                links.set_isolated(region, verb == "isolate")?;
+                format!(
+                    "{region} is {}\n",
+                    if verb == "isolate" { "isolated" } else { "reconnected" }
+                )
             }
             _ => return Err("write \\demo ls, \\demo stop WHAT or \\demo start WHAT".to_owned()),
         };
@@ -149,10 +173,12 @@ impl DemoCluster {
             name.trim_start_matches('n').parse() == Ok(node.id)
                 || node.config.locality.iter().any(|(_, value)| value == name)
         };
-        if let Some(name) = names.iter().find(|name| !self.0.iter().any(|it| is_named(it, name))) {
+        if let Some(name) =
+            names.iter().find(|name| !self.nodes.iter().any(|it| is_named(it, name)))
+        {
             return Err(format!("{name:?} is no node, zone or region; \\demo ls lists them"));
         }
-        let named = self.0.iter().filter(|node| names.iter().any(|name| is_named(node, name)));
+        let named = self.nodes.iter().filter(|node| names.iter().any(|name| is_named(node, name)));
         Ok(named.map(|node| node.id).collect())
     }
 
@@ -166,15 +192,16 @@ impl DemoCluster {
             cells.into_iter().chain([console.unwrap_or_default()]).map(Some).collect()
         };
         let columns = ["node", "region", "zone", "state", "sql", "console"].map(Column::text);
-        render(Format::Table, columns.into(), self.0.iter().map(row).collect())
+        render(Format::Table, columns.into(), self.nodes.iter().map(row).collect())
     }
 
     async fn stop(&mut self, ids: &[u16]) -> Result<String, String> {
-        if self.0.iter().all(|node| node.running.is_none() || ids.contains(&node.id)) {
+        if self.nodes.iter().all(|node| node.running.is_none() || ids.contains(&node.id)) {
             return Err("the shell needs one running node; \\q ends the demo".to_owned());
         }
         // A cluster that has just started has only one copy of its ranges.
-        if let Some(node) = self.running().last().filter(|_| self.running().count() == self.0.len())
+        if let Some(node) =
+            self.running().last().filter(|_| self.running().count() == self.nodes.len())
         {
             drop(tokio::time::timeout(REPLICATION_TIMEOUT, node.settled()).await);
         }
@@ -183,7 +210,7 @@ impl DemoCluster {
     }
 
     async fn stop_now(&mut self, ids: &[u16]) -> Result<(), String> {
-        let chosen = self.0.iter_mut().filter(|node| ids.contains(&node.id));
+        let chosen = self.nodes.iter_mut().filter(|node| ids.contains(&node.id));
         let nodes: Vec<Node> = chosen.filter_map(|node| node.running.take()).collect();
         join_all(nodes.iter().map(Node::stop_now)).await;
         // Dropping a node closes its store, which blocks.
@@ -192,7 +219,8 @@ impl DemoCluster {
 
     async fn restart(&mut self, ids: &[u16]) -> Result<String, String> {
         let (mode, deadline) = (self.join_mode(ids)?, Instant::now() + RESTART_TIMEOUT);
-        for node in self.0.iter_mut().filter(|it| ids.contains(&it.id) && it.running.is_none()) {
+        for node in self.nodes.iter_mut().filter(|it| ids.contains(&it.id) && it.running.is_none())
+        {
             // The last tasks of a stopped node release its store a moment after the stop.
             while StoreDir::owner(&node.config.store).is_some() && Instant::now() < deadline {
                 tokio::time::sleep(UNLOCK_POLL_INTERVAL).await;
@@ -201,7 +229,7 @@ impl DemoCluster {
             node.running = Some(started.map_err(|error| format!("n{}: {error}", node.id))?);
         }
         let (mut text, mut failed) = (String::new(), Vec::new());
-        for node in self.0.iter().filter(|node| ids.contains(&node.id)) {
+        for node in self.nodes.iter().filter(|node| ids.contains(&node.id)) {
             let Some(running) = &node.running else { continue };
             let state = match tokio::time::timeout_at(deadline, running.serving()).await {
                 Ok(Ok(_)) => "is running".to_owned(),
@@ -248,6 +276,7 @@ fn configure(layout: &Layout, id: u16, mode: StartMode) -> Result<NodeConfig, Fa
         external_io_dir: None,
         open_files: share_of_files.max(crdb_server::OPEN_FILES_MIN),
         max_offset: Duration::from_millis(500),
+        redirects: crdb_server::Redirects::default(),
         audit_log: crdb_server::AuditLog::default(),
         auto_finalize: true,
         site: None,

@@ -1,6 +1,7 @@
 //! `crdb demo`: a temporary cluster and a SQL shell in one process.
 
 mod cluster;
+mod links;
 
 use std::io;
 use std::path::Path;
@@ -32,6 +33,10 @@ pub(crate) struct DemoArgs {
     /// [default: demo]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = region)]
     regions: Vec<String>,
+    /// Run nine nodes in us-east1, us-west1 and europe-west1, with round trips of 60 to 150 ms
+    /// between the regions
+    #[arg(long, conflicts_with_all = ["nodes", "regions"])]
+    global: bool,
     /// SQL port of the first node; the other nodes use the following ports [default: 26257, or a
     /// free port]
     #[arg(long, value_name = "PORT")]
@@ -47,6 +52,7 @@ impl DemoArgs {
     /// Returns the number of nodes and their regions.
     fn shape(&self) -> (u16, Vec<String>) {
         match (self.nodes, self.regions.as_slice()) {
+            _ if self.global => (NODES_MAX, links::REGIONS.map(Into::into).into()),
             (None, []) if self.shell.is_interactive() => {
                 (3, ["us", "eu", "ap"].map(Into::into).into())
             }
@@ -85,7 +91,13 @@ async fn demo(args: &DemoArgs) -> Result<ExitCode, Failure> {
         Failure::new(format!("cannot make a directory for the stores: {error}"))
     })?;
     let (nodes, regions) = args.shape();
-    let layout = Layout { dir: stores.path().to_owned(), nodes, regions, sql_port: args.sql_port };
+    let layout = Layout {
+        dir: stores.path().to_owned(),
+        nodes,
+        regions,
+        sql_port: args.sql_port,
+        is_global: args.global,
+    };
     let mut cluster = DemoCluster::default();
     let outcome = run_demo_cluster(args, &layout, &mut cluster).await;
     cluster.stop_for_exit().await;
