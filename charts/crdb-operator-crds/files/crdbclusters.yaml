@@ -76,6 +76,31 @@ spec:
                       - postgresql
                       nullable: true
                       type: string
+                    multiRegion:
+                      description: The regions and the survival goal of a multi-region database, whose tables take a LOCALITY. If omitted, they are left as they are.
+                      nullable: true
+                      properties:
+                        primaryRegion:
+                          description: The region of the tables that name no other.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        regions:
+                          description: The other regions. One that is not listed is dropped from the database, unless it has rows.
+                          items:
+                            type: string
+                          maxItems: 16
+                          type: array
+                        survive:
+                          description: 'The failure that the database survives: zone, which is the default, or region.'
+                          enum:
+                          - zone
+                          - region
+                          nullable: true
+                          type: string
+                      required:
+                      - primaryRegion
+                      type: object
                     name:
                       description: Exact name of the database. The operator never drops it.
                       maxLength: 128
@@ -128,6 +153,8 @@ spec:
                   x-kubernetes-validations:
                   - message: 'owner and dialect of a database need create: true'
                     rule: (has(self.create) && self.create) || (!has(self.owner) && !has(self.dialect))
+                  - message: 'multiRegion needs create: true, and replaces regions and partitions'
+                    rule: '!has(self.multiRegion) || (has(self.create) && self.create && !has(self.regions) && !has(self.partitions))'
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1808,6 +1835,31 @@ spec:
                     message:
                       description: The reason why the state is not Applied.
                       type: string
+                    multiRegion:
+                      description: The declared regions that the state refers to.
+                      nullable: true
+                      properties:
+                        primaryRegion:
+                          description: The region of the tables that name no other.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        regions:
+                          description: The other regions. One that is not listed is dropped from the database, unless it has rows.
+                          items:
+                            type: string
+                          maxItems: 16
+                          type: array
+                        survive:
+                          description: 'The failure that the database survives: zone, which is the default, or region.'
+                          enum:
+                          - zone
+                          - region
+                          nullable: true
+                          type: string
+                      required:
+                      - primaryRegion
+                      type: object
                     name:
                       description: Name of the database.
                       type: string
@@ -1823,6 +1875,11 @@ spec:
                       - Pending
                       - Applied
                       type: string
+                    survivalProblems:
+                      description: What keeps the survival goal from being met now.
+                      items:
+                        type: string
+                      type: array
                   required:
                   - name
                   - state

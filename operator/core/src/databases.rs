@@ -17,14 +17,16 @@ fn created(spec: &CrdbClusterSpec) -> impl Iterator<Item = &Database> {
 
 /// Returns the status row of `database` in the given state.
 pub fn row(database: &Database, state: DatabaseState, message: String) -> DatabaseStatus {
-    let Database { name, owner, dialect, .. } = database.clone();
-    DatabaseStatus { name, state, message, owner, dialect }
+    let Database { name, owner, dialect, multi_region, .. } = database.clone();
+    let survival_problems = Vec::new();
+    DatabaseStatus { name, state, message, owner, dialect, multi_region, survival_problems }
 }
 
 /// Returns the row that describes this very declaration, and not an earlier one of its name.
 fn find<'a>(rows: &'a [DatabaseStatus], database: &Database) -> Option<&'a DatabaseStatus> {
     rows.iter().find(|row| {
         (&row.name, &row.owner, row.dialect) == (&database.name, &database.owner, database.dialect)
+            && row.multi_region == database.multi_region
     })
 }
 
@@ -36,7 +38,8 @@ pub(crate) fn due(
     applied_recently: bool,
 ) -> Vec<Database> {
     let is_applied = |database: &Database| {
-        find(&status.databases, database).is_some_and(|row| row.state == DatabaseState::Applied)
+        let row = find(&status.databases, database);
+        row.is_some_and(|it| it.state == DatabaseState::Applied && it.survival_problems.is_empty())
     };
     created(spec).filter(|it| !applied_recently || !is_applied(it)).cloned().collect()
 }
@@ -65,9 +68,15 @@ pub(crate) fn condition(rows: &[DatabaseStatus]) -> Option<(&'static str, State,
         DatabaseState::Rejected => (State::False, Reason::DatabaseRejected),
         DatabaseState::OwnerMissing => (State::False, Reason::OwnerMissing),
         DatabaseState::Pending => (State::False, Reason::Pending),
+        DatabaseState::Applied if rows.iter().any(|it| !it.survival_problems.is_empty()) => {
+            (State::False, Reason::SurvivalGoalNotMet)
+        }
         DatabaseState::Applied => (State::True, Reason::AsExpected),
     };
     let open = rows.iter().filter(|row| row.state != DatabaseState::Applied);
-    let messages: Vec<String> = open.map(|it| format!("{:?}: {}", it.name, it.message)).collect();
+    let mut messages = Vec::from_iter(open.map(|it| format!("{:?}: {}", it.name, it.message)));
+    let at_risk = rows.iter().filter(|it| !it.survival_problems.is_empty());
+    messages
+        .extend(at_risk.map(|it| format!("{:?}: {}", it.name, it.survival_problems.join(", "))));
     Some((conditions::DATABASES_READY, state, reason, messages.join("; ")))
 }

@@ -144,6 +144,7 @@ reasons! {
     Stopped: Current,
     Stopping: Waiting,
     StoreDamaged: Failed,
+    SurvivalGoalNotMet: Waiting,
     Switching: Waiting,
     Terminating: Failed,
     TooFewNodes: Waiting,

@@ -88,6 +88,12 @@ pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
         if !it.create && (it.owner.is_some() || it.dialect.is_some()) {
             violations.push(format!("spec.databases[{index}]: owner and dialect need create"));
         }
+        let is_placed = !it.regions.is_empty() || !it.partitions.is_empty();
+        if it.multi_region.is_some() && (!it.create || is_placed) {
+            violations.push(format!(
+                "spec.databases[{index}]: multiRegion needs create, and replaces regions and partitions"
+            ));
+        }
     }
     if let Some(seconds) = spec.node_defaults.termination_grace_period_seconds
         && seconds < GRACE_PERIOD_SECONDS

@@ -35,7 +35,7 @@ pub use backup_schedule::{
 };
 pub use backup_storage::{BackupStorage, RegionStorage, RestoreSource, UpgradeBackup};
 pub use balancer::{LoadBalancer, LoadBalancerStatus, LoadBalancerType, ProxySpec, ZoneEndpoint};
-pub use database::{DatabaseState, DatabaseStatus, Dialect};
+pub use database::{DatabaseState, DatabaseStatus, Dialect, MultiRegion, SurvivalGoal};
 pub use departure::{
     AutoReplace, DecommissionPolicy, DepartureSource, Finalization, NodeDecommission, NodeLoss,
     NodeMaintenance, VictimRule,

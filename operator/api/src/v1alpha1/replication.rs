@@ -7,7 +7,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::database::Dialect;
+use super::database::{Dialect, MultiRegion};
 
 /// The limit on entries in `status.zoneConfigs`.
 pub const ZONE_ROWS_MAX: usize = 256;
@@ -105,6 +105,11 @@ pub struct ConstraintSet {
     "(has(self.create) && self.create) || (!has(self.owner) && !has(self.dialect))",
     "owner and dialect of a database need create: true"
 ))]
+#[x_kube(validation = (
+    "!has(self.multiRegion) || (has(self.create) && self.create && !has(self.regions) && !has(self.partitions))",
+    "multiRegion needs create: true, and replaces regions and partitions"
+))]
+#[serde(rename_all = "camelCase")]
 pub struct Database {
     /// Exact name of the database. The operator never drops it.
     #[schemars(length(min = 1, max = 128))]
@@ -120,6 +125,10 @@ pub struct Database {
     /// The schema shows the doc comment of [`Dialect`] instead of this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dialect: Option<Dialect>,
+    /// The regions and the survival goal of a multi-region database, whose tables take a LOCALITY.
+    /// If omitted, they are left as they are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub multi_region: Option<MultiRegion>,
     /// The only regions that may hold its data. Leases prefer the first one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]

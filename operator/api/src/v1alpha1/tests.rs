@@ -192,6 +192,21 @@ fn a_load_balancer_may_be_open_if_clients_are_authenticated() {
 }
 
 #[test]
+fn a_multi_region_database_is_created_and_has_no_other_regions() {
+    let with = |create_it: bool, regions: &[&str]| {
+        let mut database =
+            json!({"name": "d", "create": create_it, "multiRegion": {"primaryRegion": "eu"}});
+        if !regions.is_empty() {
+            database["regions"] = json!(regions);
+        }
+        create("/spec/databases", json!([database]))
+    };
+    with(true, &[]).unwrap();
+    refused(with(false, &[]), "multiRegion needs create");
+    refused(with(true, &["eu"]), "multiRegion needs create");
+}
+
+#[test]
 fn only_a_created_database_has_an_owner_or_a_dialect() {
     for (field, value) in [("owner", "app"), ("dialect", "postgresql")] {
         create("/spec/databases", json!([{"name": "d", "create": true, field: value}])).unwrap();

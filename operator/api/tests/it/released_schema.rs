@@ -18,6 +18,7 @@ const HARMLESS_RULES: &[&str] = &[
     // Rules about new fields and modes.
     "tls.",
     "multiCluster",
+    "multiRegion",
     "power cannot be Stopped",
     "loadBalancerClass belong to",
     "owner and dialect of a database",

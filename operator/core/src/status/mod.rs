@@ -233,7 +233,9 @@ pub fn requeue_after(
         _ if row.state < ZoneState::Applied => Some(limits.requeue_blocked),
         _ => None,
     });
-    let open = status.databases.iter().filter(|row| row.state != DatabaseState::Applied);
+    let open = status.databases.iter();
+    let open =
+        open.filter(|it| it.state != DatabaseState::Applied || !it.survival_problems.is_empty());
     let unset =
         status.cluster_settings.iter().filter(|it| it.applied.is_none() && it.error.is_none());
     let others = open.map(|_| limits.requeue_blocked).chain(unset.map(|_| limits.requeue_waiting));

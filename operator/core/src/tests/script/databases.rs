@@ -1,7 +1,8 @@
 //! Script commands for the databases that the operator creates.
 //!
-//! `database result NAME STATE [message=TEXT]` sets the cluster's answer, `database recent yes|no`
-//! whether all were applied recently, and `database plan` prints the calls.
+//! `database result NAME STATE [message=TEXT] [problem=TEXT]` sets the cluster's answer,
+//! `database recent yes|no` whether all were applied recently, and `database plan` prints the
+//! calls.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -30,7 +31,9 @@ impl Scenario {
                 let message = keys.get("message").cloned().unwrap_or_default();
                 self.outcome.databases.retain(|it| it.name != name);
                 let state = serde_json::from_value(json!(state))?;
-                self.outcome.databases.push(row(database, state, message));
+                let mut row = row(database, state, message);
+                row.survival_problems.extend(keys.get("problem").cloned());
+                self.outcome.databases.push(row);
             }
             _ => return Err(format!("unknown: database {words:?}").into()),
         }
