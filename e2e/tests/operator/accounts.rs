@@ -105,6 +105,11 @@ impl Accounts {
         if !request.dialect.is_empty() {
             database.1 = request.dialect;
         }
-        ApplyDatabaseResponse { changed: before.as_ref() != Some(database), owner_missing }
+        ApplyDatabaseResponse {
+            changed: before.as_ref() != Some(database),
+            owner_missing,
+            has_regions: request.regions.is_some(),
+            survival_problems: Vec::new(),
+        }
     }
 }

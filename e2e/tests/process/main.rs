@@ -36,6 +36,7 @@ mod pgbench;
 mod placement;
 mod planned_stops;
 mod recovery;
+mod regions;
 mod residency;
 mod rolling_upgrade;
 mod schema;

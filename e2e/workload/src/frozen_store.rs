@@ -54,6 +54,8 @@ const QUERIES: &[&str] = &[
     "SELECT partition_name FROM [SHOW PARTITIONS FROM TABLE shop.users] ORDER BY 1",
     "SELECT raw_config_sql LIKE '%gc.ttlseconds = 1234%' \
      FROM [SHOW ZONE CONFIGURATION FOR TABLE shop.pair]",
+    "SELECT raw_config_sql LIKE '%global_reads = true%' \
+     FROM [SHOW ZONE CONFIGURATION FOR TABLE shop.kinds]",
     "SELECT * FROM [SHOW EXTERNAL CONNECTIONS]",
     "SELECT * FROM crdb_internal.external_connection_grants",
     "SELECT * FROM crdb_internal.audit_settings",

@@ -92,5 +92,7 @@ CREATE POLICY small ON shop.orders TO clerks USING (total < 5) WITH CHECK (buyer
 ALTER VIEW shop.app.viewed SET (security_barrier, security_invoker);
 CREATE SCHEDULE nightly FOR BACKUP DATABASE shop INTO 'external://store' RECURRING '@daily'
     WITH SCHEDULE OPTIONS first_run = '2100-01-01 00:00:00+00', retention = '14 days';
+SET CLUSTER SETTING server.isolated_region.max_duration = '1m';
+ALTER TABLE shop.kinds CONFIGURE ZONE USING global_reads = true;
 CREATE TABLE shop.abandoned (id INT PRIMARY KEY, v STRING);
 INSERT INTO shop.abandoned VALUES (1, 'committed');

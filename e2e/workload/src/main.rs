@@ -23,6 +23,7 @@ use crdb_workload::target::Target;
 use crdb_workload::workload::Workload as _;
 use crdb_workload::workloads::as_of::AsOf;
 use crdb_workload::workloads::constraints::Constraints;
+use crdb_workload::workloads::register::GlobalRegister;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum On {
@@ -110,10 +111,11 @@ async fn main() -> ExitCode {
 
 async fn perform(args: Args) -> Result<ExitCode> {
     let mut workloads = selected_workloads(&args.workload, &NAMES)?;
-    // PostgreSQL has no AS OF SYSTEM TIME.
-    workloads.retain(|name| args.on == On::Crdb || name != AsOf::NAME);
-    // An older release has no indexes or constraints, which these two use.
-    let needs_newest = [Constraints::NAME, crdb_workload::oracle::NAME];
+    // PostgreSQL has no AS OF SYSTEM TIME, and no replicas.
+    let needs_crdb = [AsOf::NAME, GlobalRegister::NAME];
+    workloads.retain(|name| args.on == On::Crdb || !needs_crdb.contains(&name.as_str()));
+    // An older release lacks the indexes, constraints and global reads that these use.
+    let needs_newest = [GlobalRegister::NAME, Constraints::NAME, crdb_workload::oracle::NAME];
     workloads.retain(|name| args.upgrade_from.is_none() || !needs_newest.contains(&name.as_str()));
     ensure!(!workloads.is_empty(), "none of these workloads runs on this database");
     // Use adjustable clocks if the binary has them.

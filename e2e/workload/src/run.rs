@@ -27,15 +27,16 @@ use crate::workloads::g2::G2;
 use crate::workloads::list_append::ListAppend;
 use crate::workloads::long_fork::LongFork;
 use crate::workloads::monotonic::Monotonic;
-use crate::workloads::register::Register;
+use crate::workloads::register::{GlobalRegister, Register};
 use crate::workloads::sequential::Sequential;
 use crate::workloads::sets::Sets;
 
 /// The names of all workloads.
-pub const NAMES: [&str; 12] = [
+pub const NAMES: [&str; 13] = [
     Bank::NAME,
     Sets::NAME,
     Register::NAME,
+    GlobalRegister::NAME,
     Monotonic::NAME,
     Sequential::NAME,
     Comments::NAME,
@@ -53,7 +54,7 @@ pub fn holds_at(name: &str, isolation: Isolation) -> bool {
     match name {
         Bank::NAME => Bank::holds_at(isolation),
         Sets::NAME => Sets::holds_at(isolation),
-        Register::NAME => Register::holds_at(isolation),
+        Register::NAME | GlobalRegister::NAME => Register::holds_at(isolation),
         Monotonic::NAME => Monotonic::holds_at(isolation),
         Sequential::NAME => Sequential::holds_at(isolation),
         Comments::NAME => Comments::holds_at(isolation),
@@ -88,6 +89,7 @@ pub async fn run(name: &str, target: &mut Target, plan: &Plan) -> Result<RunRepo
         Bank::NAME => run_one::<Bank>(target, plan).await,
         Sets::NAME => run_one::<Sets>(target, plan).await,
         Register::NAME => run_one::<Register>(target, plan).await,
+        GlobalRegister::NAME => run_one::<GlobalRegister>(target, plan).await,
         Monotonic::NAME => run_one::<Monotonic>(target, plan).await,
         Sequential::NAME => run_one::<Sequential>(target, plan).await,
         Comments::NAME => run_one::<Comments>(target, plan).await,

@@ -22,6 +22,7 @@ mod loadgen;
 mod membership;
 mod neighbours;
 mod pgbench;
+mod regions;
 mod settle;
 mod statement_stats;
 mod tables;
@@ -72,6 +73,8 @@ struct Args {
     gray: gray::GrayOptions,
     #[command(flatten)]
     regions: healthy_regions::RegionsOptions,
+    #[command(flatten)]
+    multi_region: regions::MultiRegionOptions,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -88,6 +91,12 @@ enum Suite {
     GrayFailures,
     /// Nine nodes in three distant regions at full load, of which none may be called slow
     HealthyRegions,
+    /// Nine nodes in three distant regions: the latency of statements in a multi-region database
+    Regions,
+    /// The same nodes: tpcc with warehouses in each region, also while one is lost
+    RegionsTpcc,
+    /// The same nodes: one region is cut off, under checked workloads on both sides
+    IsolatedRegion,
     /// Three nodes with more and more idle ranges
     Idle,
     /// The traffic between three regions of three idle nodes each
@@ -132,6 +141,9 @@ async fn main() -> Result<()> {
         Suite::Availability => availability::run().await,
         Suite::GrayFailures => gray::run(&args.gray).await,
         Suite::HealthyRegions => healthy_regions::run(&args.loadgen, &args.regions).await,
+        Suite::Regions => regions::latency(&args.multi_region).await,
+        Suite::RegionsTpcc => regions::tpcc(&args.loadgen, &args.multi_region).await,
+        Suite::IsolatedRegion => regions::isolated(&args.multi_region).await,
         Suite::Idle => idle::run(args.ranges).await,
         Suite::IdleRegions => idle::regions().await,
         Suite::Neighbours => neighbours::run().await,

@@ -6,6 +6,7 @@
 //! | bank | transfers keep the sum, and each balance matches the account's transfers |
 //! | sets | an acknowledged element is visible at once and forever, and a failed one never |
 //! | register | each key is linearizable |
+//! | global-register | so is each key of a table with global reads, which followers serve |
 //! | monotonic | concurrent `max + 1` inserts count without gaps or duplicates, in real-time order |
 //! | sequential | a reader that sees a later write of a process also sees its earlier ones |
 //! | comments | a read misses no acknowledged write; real-time inversions are only counted |

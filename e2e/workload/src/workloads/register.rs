@@ -59,21 +59,26 @@ pub enum Op {
 }
 
 /// The register workload.
+pub type Register = Registers<false>;
+/// The register workload on a table with global reads, which every replica serves.
+pub type GlobalRegister = Registers<true>;
+
+/// A table of registers.
 #[derive(Debug)]
-pub struct Register {
+pub struct Registers<const IS_GLOBAL: bool> {
     table: String,
     calls: AtomicI64,
     next: AtomicI64,
     padding: Padding,
 }
 
-impl Workload for Register {
+impl<const IS_GLOBAL: bool> Workload for Registers<IS_GLOBAL> {
     type Op = Op;
-    const NAME: &'static str = "register";
+    const NAME: &'static str = if IS_GLOBAL { "global-register" } else { "register" };
 
     fn new(prefix: &str) -> Self {
         let (calls, next) = (AtomicI64::new(0), AtomicI64::new(1));
-        Register { table: format!("{prefix}register"), calls, next, padding: Padding::default() }
+        Self { table: format!("{prefix}register"), calls, next, padding: Padding::default() }
     }
 
     fn tables(&self) -> Vec<Table> {
@@ -87,7 +92,9 @@ impl Workload for Register {
             let series = format!("generate_series({first}, {last})");
             format!("INSERT INTO {table} (k, v) SELECT g, 0 FROM {series} AS s(g)")
         };
-        (0..KEYS / PRELOAD_ROWS).map(|n| batch(n * PRELOAD_ROWS)).collect()
+        let global = format!("ALTER TABLE {} CONFIGURE ZONE USING global_reads = true", self.table);
+        let rows = (0..KEYS / PRELOAD_ROWS).map(|n| batch(n * PRELOAD_ROWS));
+        rows.chain(IS_GLOBAL.then_some(global)).collect()
     }
 
     fn next(&self, rng: &mut StdRng) -> Op {
@@ -95,6 +102,8 @@ impl Workload for Register {
         let key = (generation * ACTIVE + rng.random_range(0..ACTIVE)) % KEYS;
         let fresh = || self.next.fetch_add(1, Ordering::Relaxed);
         match rng.random_range(0..10) {
+            // A write keeps the readers of its key waiting.
+            _ if IS_GLOBAL && rng.random_bool(0.6) => Op::Read { key, value: 0 },
             0..=4 => Op::Read { key, value: 0 },
             5..=7 => Op::Write { key, value: fresh() },
             _ => Op::Swap { key, old: 0, new: fresh(), written: rng.random_bool(0.8) },
@@ -135,7 +144,7 @@ impl Workload for Register {
     }
 }
 
-impl Register {
+impl<const IS_GLOBAL: bool> Registers<IS_GLOBAL> {
     async fn read(&self, session: &mut Session, key: i64) -> Result<i64, Failure> {
         let sql = format!("SELECT v FROM {} WHERE k = $1", self.table);
         match session.rows(&sql, &[key.into()]).await?.first() {

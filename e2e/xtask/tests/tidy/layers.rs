@@ -49,6 +49,7 @@ const RAFTSTORE: Layers = &[
     ],
     &["config"],
     &[
+        "global_reads",
         "handover",
         "leader_support",
         "lease",

@@ -1,0 +1,142 @@
+//! Multi-region databases on nine nodes.
+
+use std::fs::File;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use crdb_proto::admin::{ApplyDatabaseRequest, DatabaseRegions};
+use crdb_testkit::Timeout;
+use crdb_workload::isolated_region;
+use crdb_workload::regions::{REGIONS, RegionCluster, nodes_of};
+
+/// Nine nodes without delays. The shell is in the first region.
+const DEMO: &str = "demo --nodes=9 --regions=us,eu,ap";
+const TUTORIAL: &str = include_str!("../../../docs/start/three-regions.md");
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_region_that_is_cut_off_serves_its_own_rows() -> Result<()> {
+    let mut cluster = RegionCluster::start(&[]).await?;
+    isolated_region::run(&mut cluster, Duration::ZERO, crdb_testkit::seed()).await.map(drop)
+}
+
+/// Runs `script` in a demo, and returns its exit status and all that it has printed.
+async fn run_in_demo(flags: &str, limits: &str, script: &str) -> Result<(bool, String)> {
+    let dir = tempfile::tempdir()?;
+    let (input, output) = (dir.path().join("in"), dir.path().join("out"));
+    std::fs::write(&input, script)?;
+    let mut demo = tokio::process::Command::new(crdb_workload::process::binary()?);
+    demo.args(flags.split_whitespace()).args(["--sql-port=0", "--format=table"]);
+    demo.envs([("CRDB_LIMITS", limits)].into_iter().filter(|it| !it.1.is_empty()));
+    let printed = File::create(&output)?;
+    demo.stdin(File::open(input)?).stdout(printed.try_clone()?).stderr(printed);
+    let status = demo.kill_on_drop(true).status();
+    let status = tokio::time::timeout(Timeout::Long.duration(), status).await??;
+    let text = std::fs::read_to_string(output)?;
+    // The greeting has ports and paths.
+    Ok((status.success(), text.split_inclusive('\n').filter(|it| !it.starts_with('#')).collect()))
+}
+
+#[tokio::test]
+async fn the_statements_of_regions_give_their_golden_results() -> Result<()> {
+    let script = include_str!("regions.sql");
+    let (_, printed) = run_in_demo(DEMO, "", script).await?;
+    expect_test::expect_file!["regions.out"].assert_eq(&printed);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_gateway_spills_no_row_that_is_confined_to_other_regions() -> Result<()> {
+    let sort = |region| format!("EXPLAIN ANALYZE SELECT * FROM t WHERE r = '{region}' ORDER BY v;");
+    let script = format!(
+        "CREATE DATABASE d PRIMARY REGION us REGIONS eu PLACEMENT RESTRICTED; USE d;
+         CREATE TABLE t (r crdb_internal_region NOT NULL, v TEXT) LOCALITY REGIONAL BY ROW AS r;
+         INSERT INTO t SELECT r::crdb_internal_region, md5(g::TEXT)
+             FROM generate_series(1, 500) AS g, unnest(ARRAY['us', 'eu']) AS r;
+         CREATE TABLE one (k INT PRIMARY KEY, v TEXT) LOCALITY REGIONAL BY TABLE IN eu;
+         INSERT INTO one VALUES (1, 'eu');
+         {}\nSELECT 'foreign';\n{}
+         EXPLAIN ANALYZE SELECT v || g FROM one, generate_series(1, 500) AS g WHERE k = 1 ORDER BY 1;\n",
+        sort("us"),
+        sort("eu")
+    );
+    let (has_succeeded, printed) = run_in_demo(DEMO, "sql.spill_bytes=4096", &script).await?;
+    let (own, foreign) = printed.split_once("foreign").context(printed.clone())?;
+    ensure!(has_succeeded && own.contains("spilled") && !foreign.contains("spilled"), "{printed}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn no_key_of_a_confined_row_reaches_another_region() -> Result<()> {
+    let cluster = RegionCluster::start(&[]).await?;
+    let client = cluster.connect(2).await?;
+    for statements in [
+        "ALTER DATABASE app PLACEMENT RESTRICTED",
+        "CREATE TABLE t (k TEXT PRIMARY KEY, v TEXT) LOCALITY REGIONAL BY ROW",
+        "INSERT INTO t (k, v, crdb_region)
+         VALUES ('key-of-east', 'value-of-east', 'east'), ('key-of-europe', 'value-of-europe', 'europe')",
+        "SET autocommit_before_ddl = off",
+        "BEGIN; CREATE INDEX ON t (v); COMMIT",
+        "BEGIN; UPDATE t SET v = v || '!'; COMMIT",
+    ] {
+        client.batch_execute(statements).await.context(statements)?;
+    }
+    for (at, region) in REGIONS.into_iter().enumerate() {
+        let mut grep = tokio::process::Command::new("grep");
+        let stores = nodes_of(at).filter_map(|n| cluster.0.nodes().get(n)).map(|it| &it.store);
+        let output = grep.arg("-rhaoE").arg("(key|value)-of-(east|europe)").args(stores).output();
+        let found = String::from_utf8(output.await?.stdout)?;
+        ensure!(found.lines().all(|it| it.ends_with(region)), "{region} stores:\n{found}");
+        ensure!(region == "west" || !found.is_empty(), "{region} lacks its own rows");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn tpcc_is_homed_in_regions_and_the_admin_api_declares_them() -> Result<()> {
+    let cluster = RegionCluster::start(&[]).await?;
+    let node = cluster.gateway(2)?;
+    for line in [
+        "init tpcc --warehouses=2 --scale-down=300 --regions=east,europe",
+        "run tpcc --region=europe --wait=false --concurrency=2 --max-ops=40",
+        "check tpcc",
+    ] {
+        let args = Vec::from_iter(["workload"].into_iter().chain(line.split(' ')));
+        node.command(&args, Timeout::Long.duration()).await?;
+    }
+    let ordered =
+        "SELECT string_agg(DISTINCT crdb_region::TEXT, ',') FROM tpcc.orders WHERE o_id > 10";
+    ensure!(node.query_value(ordered).await? == "europe");
+
+    let declare = async |primary: &str, others: &[&str], survives_region| {
+        let others = others.iter().map(|it| (*it).to_owned()).collect();
+        let regions = Some(DatabaseRegions { primary: primary.into(), others, survives_region });
+        let request = ApplyDatabaseRequest { name: "tpcc".into(), regions, ..Default::default() };
+        anyhow::Ok(node.admin().await?.apply_database(request).await?.into_inner())
+    };
+    ensure!(declare("west", &["east", "europe"], true).await?.changed);
+    cluster.wait_for_placement().await?;
+    let again = declare("west", &["east", "europe"], true).await?;
+    ensure!(again.has_regions && !again.changed, "{again:?}");
+    let refusal = declare("west", &["east"], false).await.err().context("rows were dropped")?;
+    ensure!(refusal.to_string().contains("has rows in it"), "{refusal}");
+    Ok(())
+}
+
+/// Returns the text of the tutorial's code blocks in `language`.
+fn blocks(language: &str) -> impl Iterator<Item = &'static str> {
+    TUTORIAL.split("```").skip(1).step_by(2).filter_map(move |it| it.strip_prefix(language))
+}
+
+#[tokio::test]
+async fn the_tutorial_takes_an_application_to_three_regions() -> Result<()> {
+    let start = blocks("sh\n").next().context("the tutorial starts no cluster")?;
+    let flags = start.strip_prefix("crdb ").context("the tutorial runs another program")?;
+    let (has_succeeded, stdout) =
+        run_in_demo(flags, "", &String::from_iter(blocks("sql\n"))).await?;
+    ensure!(has_succeeded, "{stdout}");
+    let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
+    for shown in blocks("text\n") {
+        ensure!(words(&stdout).contains(&words(shown)), "missing:\n{shown}\nin:\n{stdout}");
+    }
+    Ok(())
+}
