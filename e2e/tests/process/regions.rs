@@ -92,6 +92,30 @@ async fn no_key_of_a_confined_row_reaches_another_region() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_table_is_restored_into_the_same_regions_unless_it_places_itself() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let cluster =
+        RegionCluster::start(&[format!("--external-io-dir={}", dir.path().display())]).await?;
+    let client = cluster.connect(0).await?;
+    for statement in [
+        "CREATE TABLE t (k INT PRIMARY KEY) LOCALITY REGIONAL BY ROW",
+        "INSERT INTO t (k, crdb_region) VALUES (1, 'west')",
+        "CREATE TABLE defaultdb.placed (k INT PRIMARY KEY)",
+        "ALTER TABLE defaultdb.placed CONFIGURE ZONE USING constraints = '[+region=west]'",
+        "BACKUP TABLE t, defaultdb.placed INTO 'file:///b'",
+        "CREATE DATABASE other PRIMARY REGION west REGIONS europe, east",
+        "RESTORE TABLE app.t FROM LATEST IN 'file:///b' WITH into_db = 'other'",
+    ] {
+        client.batch_execute(statement).await.context(statement)?;
+    }
+    ensure!(cluster.gateway(0)?.query_value("SELECT crdb_region FROM other.t").await? == "west");
+    let placed = "RESTORE TABLE defaultdb.placed FROM LATEST IN 'file:///b' WITH into_db = 'other'";
+    let error = client.batch_execute(placed).await.err().context("the table was restored")?;
+    ensure!(error.code().is_some_and(|it| it.code() == "42P12"), "{error:?}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn tpcc_is_homed_in_regions_and_the_admin_api_declares_them() -> Result<()> {
     let cluster = RegionCluster::start(&[]).await?;
     let node = cluster.gateway(2)?;

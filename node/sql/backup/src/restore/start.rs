@@ -176,7 +176,7 @@ impl Backups {
             true => Zones::new(),
             false => final_zones((catalog, target), &assignment, spec, &mut notices)?,
         };
-        let derived = region_zones(target, &assignment)?;
+        let derived = region_zones(target, &assignment, &zones)?;
         if !spec.options.skip_localities_check {
             check_localities(&zones, localities)?;
             check_localities(&derived, localities)?;

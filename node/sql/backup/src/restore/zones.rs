@@ -141,8 +141,13 @@ pub(super) fn check_localities(zones: &Zones, nodes: &[Locality]) -> Result<()> 
 }
 
 /// Returns the configurations that the regions of their databases will give the new tables. Fails
-/// if the locality of one does not fit its database.
-pub(super) fn region_zones(target: &CatalogData, assignment: &Assignment) -> Result<Zones> {
+/// if the locality of one does not fit its database, or its partitions or its `own` configurations
+/// would place it instead.
+pub(super) fn region_zones(
+    target: &CatalogData,
+    assignment: &Assignment,
+    own: &Zones,
+) -> Result<Zones> {
     let objects = Vec::from_iter(assignment.objects.iter().map(|(_, new)| new.clone()));
     let draft = Draft::of_descriptors(&objects);
     if let Some(mismatch) = draft.region_mismatch(target) {
@@ -150,6 +155,23 @@ pub(super) fn region_zones(target: &CatalogData, assignment: &Assignment) -> Res
             .with_hint("Restore the whole database, or into one with the same regions."));
     }
     let after = draft.apply_to(target, target.record.next_id);
+    for object in objects.iter().flat_map(zone_objects) {
+        let Some(table) = object.table().filter(|it| after.regions(it.database).is_some()) else {
+            continue;
+        };
+        let is_partitioned =
+            !table.primary.partitioning.partitions.is_empty() && !table.is_regional_by_row();
+        if is_partitioned || own.get(&object.path().id()).is_some_and(ZoneConfig::sets_placement) {
+            let message = format!(
+                "table \"{}\" has a placement of its own, which a multi-region database refuses",
+                table.name
+            );
+            return Err(SqlError::new(SqlState::INVALID_DATABASE_DEFINITION, message).with_hint(
+                "Restore it into a database without regions, or if it has no partitions with the \
+                 option skip_zone_configs.",
+            ));
+        }
+    }
     let all = objects.iter().flat_map(zone_objects).filter_map(|object| {
         let (path, table) = (object.path(), object.table()?);
         let is_whole = path.id() == table.id && after.zones.is_derived(table.database);
