@@ -78,7 +78,8 @@ pub fn entry_prefix(table: u64, index: u64, partition: Option<u64>) -> Vec<u8> {
     prefix
 }
 
-/// The mapping from a table's primary keys to the ordinals of their partitions. Empty if the table is not partitioned.
+/// The mapping from a table's primary keys to the ordinals of their partitions. Empty if the table
+/// is not partitioned.
 #[derive(Clone, Debug, Default)]
 pub struct RowPartitions {
     /// The ordinal that applies from each key up to the next one.

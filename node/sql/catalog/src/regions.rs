@@ -103,6 +103,15 @@ impl Regions {
     }
 }
 
+impl SuperRegion {
+    /// Returns the statement that adds it to `database`, after a semicolon.
+    pub fn to_sql(&self, database: &str) -> String {
+        let regions = Vec::from_iter(self.regions.iter().map(|it| quote_ident(it))).join(", ");
+        let name = quote_ident(&self.name);
+        format!(";\nALTER DATABASE {database} ADD SUPER REGION {name} VALUES {regions}")
+    }
+}
+
 impl TableDesc {
     /// Returns the table's locality, which means nothing unless its database has regions.
     pub fn locality(&self) -> Locality<'_> {

@@ -235,7 +235,10 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
         ast::Show::CreateDatabase { database } => {
             let regions = snapshot.regions(database_id(snapshot, &database.value)?);
             let clauses = regions.map(|it| it.clauses()).unwrap_or_default();
-            let statement = format!("CREATE DATABASE {}{clauses}", quote_ident(&database.value));
+            let name = quote_ident(&database.value);
+            let mut statement = format!("CREATE DATABASE {name}{clauses}");
+            statement
+                .extend(regions.iter().flat_map(|it| &it.super_regions).map(|it| it.to_sql(&name)));
             vec![vec![text(database.value.as_str()), text(statement)]]
         }
         ast::Show::All => {

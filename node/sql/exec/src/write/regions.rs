@@ -33,8 +33,8 @@ pub(super) async fn infer_regions(
     Ok(())
 }
 
-/// Whether the table is REGIONAL BY ROW, and has a row at each of `keys`, which this locks. No other
-/// region can then have the same unique values.
+/// Whether the table is REGIONAL BY ROW, and has a row at each of `keys`, which this locks. No
+/// other region can then have the same unique values.
 pub(super) async fn all_exist(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,

@@ -44,6 +44,7 @@ impl EarlyNeeds<'_> {
             S::DropDatabase(it) => self.database_owner(it.name.as_str()),
             S::RenameDatabase(it) => self.database_owner(it.name.as_str()),
             S::SetDatabaseDefault(it) => self.database_owner(it.database.as_str()),
+            S::AlterRegions(it) => self.database_owner(it.database.as_str()),
             S::CreateExtension(it) => match self.catalog.database(current) {
                 Some(database) if database.extension(it.name.as_str()).is_ok() => Vec::new(),
                 _ => self.on_database(current, CREATE),

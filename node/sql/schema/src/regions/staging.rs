@@ -115,8 +115,8 @@ impl SchemaChanger {
     }
 }
 
-/// Fails if `plan` writes a confined table that its transaction has created. The table's ranges move
-/// to its regions only after the commit.
+/// Fails if `plan` writes a confined table that its transaction has created. The table's ranges
+/// move to its regions only after the commit.
 pub fn check_placed(snapshot: &Snapshot, plan: &StatementPlan) -> Result<()> {
     let mut tables = plan.writes().map(|it| &it.target.table);
     let unplaced = tables.find(|table| {
