@@ -32,6 +32,9 @@ mod callers;
 
 /// The most bytes that a slow link buffers. Beyond it, the sender gets backpressure.
 const MAX_BUFFERED_BYTES: usize = 1024 * 1024;
+/// The time after which a new connection on a cut link is dropped. Its caller has given up, and a
+/// long cut would use up all file descriptors.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Linux's shortest retransmission timeout. It doubles with each loss of the same packet.
 const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
 /// The most times that one packet is lost.
@@ -275,8 +278,9 @@ async fn forward(
     mut state: watch::Receiver<State>,
 ) -> Result<()> {
     // A cut link does not even let a connection be established.
-    route.pass(Direction::Request, &mut state).await?;
-    route.pass(Direction::Response, &mut state).await?;
+    for direction in [Direction::Request, Direction::Response] {
+        tokio::time::timeout(CONNECT_TIMEOUT, route.pass(direction, &mut state)).await??;
+    }
     let node = TcpStream::connect(("127.0.0.1", target)).await.context("the node is down")?;
     caller.set_nodelay(true)?;
     node.set_nodelay(true)?;

@@ -17,6 +17,8 @@ use tokio::time::Instant;
 pub(super) const REGIONS: [&str; 3] = ["us-east1", "us-west1", "europe-west1"];
 /// The round-trip time in milliseconds of the link that does not touch each region.
 const OPPOSITE_ROUND_TRIPS: [u64; 3] = [150, 90, 60];
+/// The time after which a connection that waits for its link is dropped. Its caller has given up.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 const CHUNK_BYTES: usize = 16 << 10;
 /// The limit on the chunks in flight in one direction of a connection.
 const CHUNKS_MAX: usize = 256;
@@ -109,7 +111,7 @@ impl Link {
     }
 
     async fn forward(mut self, caller: TcpStream, target: String) -> io::Result<()> {
-        self.opened().await?;
+        tokio::time::timeout(CONNECT_TIMEOUT, self.opened()).await??;
         let node = TcpStream::connect(target).await?;
         caller.set_nodelay(true)?;
         node.set_nodelay(true)?;
