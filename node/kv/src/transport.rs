@@ -113,7 +113,7 @@ pub trait Transport: Send + Sync + 'static {
         false
     }
 
-    /// Returns the keys of its table that share the zone configuration of `key`, if that confines it.
+    /// Returns the keys of its table that share the configuration of `key`, if that confines it.
     fn confined_span(&self, _key: &[u8]) -> Option<crdb_keys::Span> {
         None
     }

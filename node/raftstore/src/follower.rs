@@ -97,7 +97,8 @@ pub(crate) fn read<E: Engine>(
 }
 
 /// Returns the timestamp to read at. The first read of a transaction may leave it to the replica,
-/// because its uncertainty interval makes any current time correct. So may a bounded-staleness read.
+/// because its uncertainty interval makes any current time correct. So may a stale read with a
+/// bound.
 fn read_timestamp<E: Engine>(store: &StoreHandle<E>, header: &BatchHeader) -> Option<Timestamp> {
     let given = header.read_timestamp.map(Timestamp::from).filter(|read| !read.is_zero());
     given.or_else(|| {

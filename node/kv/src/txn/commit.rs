@@ -386,8 +386,8 @@ impl Txn {
         }
     }
 
-    /// Counts the pushes of a STAGING record in `event`. One into the future counts twice, because a
-    /// range with global reads would push every further attempt too.
+    /// Counts the pushes of a STAGING record in `event`. One into the future counts twice, because
+    /// a range with global reads would push every further attempt too.
     fn count_pushes(&self, step: &CommitStep, event: &CommitEvent) -> u32 {
         let is_pushed = *step == CommitStep::Stage && matches!(event, CommitEvent::Failed(_));
         let is_ahead = event.next_timestamp().is_some_and(|at| self.is_ahead(at));

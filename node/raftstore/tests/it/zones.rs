@@ -59,7 +59,9 @@ fn a_new_lease_writes_above_all_that_global_reads_have_closed() {
     cluster.run(Duration::from_secs(2));
     let ahead = Timestamp::new(cluster.wall_nanos() + 4_500_000_000, 0);
     for id in 1..=3 {
-        assert_eq!(outcome(&cluster.request(id, get_nearest("a", ahead))), "1", "at n{id}");
+        let mut read = get_nearest("a", Timestamp::new(cluster.wall_nanos(), 0));
+        read.header.as_mut().unwrap().uncertainty_limit = Some(ahead.into());
+        assert_eq!(outcome(&cluster.request(id, read)), "1", "at n{id}");
     }
 
     // The stores forget their closed timestamps, and their configuration.

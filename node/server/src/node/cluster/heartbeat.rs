@@ -46,7 +46,7 @@ impl OwnLiveness {
         clock.wall_nanos() < self.expiration.load(Ordering::Acquire)
     }
 
-    /// Whether the node may accept SQL clients: it is live, or serves as part of an isolated region.
+    /// Whether the node may accept SQL clients: it is live, or serves in an isolated region.
     pub(crate) fn may_serve(&self, clock: &Clock) -> bool {
         clock.wall_nanos() < self.serves_until.load(Ordering::Acquire)
     }
