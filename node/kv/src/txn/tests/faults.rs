@@ -450,9 +450,10 @@ impl Sender for LateOnce {
 #[tokio::test]
 async fn a_batch_that_missed_an_extended_deadline_is_resent() {
     for (flush, keys) in [(false, vec!["a"]), (true, vec!["a", "z"]), (false, vec!["a", "z"])] {
-        let (wall, local, _) = cluster();
+        let (_, local, shared) = cluster();
         split(&local, "m", 70);
-        let clock = Clock::new(wall as _, Duration::from_millis(500));
+        // A real gateway's clock follows the responses too.
+        let clock = shared.clock().clone();
         let sender = Arc::new(LateOnce { inner: local, was_late: Mutex::new(false) });
         let client = TxnClient::new(TxnClientConfig {
             sender: Arc::clone(&sender) as _,
