@@ -1876,7 +1876,7 @@ spec:
                       - Applied
                       type: string
                     survivalProblems:
-                      description: What keeps the survival goal from being met now.
+                      description: The reasons why the survival goal is not met now.
                       items:
                         type: string
                       type: array
