@@ -148,11 +148,13 @@ impl Runner<'_> {
         } else if let Some(name) = self.filter {
             let command = command.arg("--include-ignored").arg(name).with_timeout(LONG_TIMEOUT);
             results += self.run_tests(binary, command, threads)?;
-        } else if let Some(module) = self.tier.cpu_bound_module() {
-            results += self.run_tests(binary, command.clone().arg(module), cores)?;
-            results += self.run_tests(binary, command.arg("--skip").arg(module), threads)?;
         } else {
-            results += self.run_tests(binary, command, threads)?;
+            let mut others = command.clone();
+            for (module, threads) in self.tier.cpu_bound_modules(cores) {
+                results += self.run_tests(binary, command.clone().arg(module), threads)?;
+                others = others.arg("--skip").arg(module);
+            }
+            results += self.run_tests(binary, others, threads)?;
         }
         Ok(results)
     }

@@ -70,12 +70,16 @@ impl Tier {
         }
     }
 
-    /// Returns the module whose tests run before the tier's others, with one core each.
+    /// Returns the modules whose tests run before the tier's others, each with its threads.
     ///
     /// The workloads keep a cluster busy under limits and timeouts that are drawn at random. With
     /// half a core, such a cluster can spend all of it on background loops and commit nothing.
-    pub(super) fn cpu_bound_module(self) -> Option<&'static str> {
-        (self == Tier::Process).then_some("anomalies::")
+    /// A test of regions has nine nodes, and needs two cores.
+    pub(super) fn cpu_bound_modules(self, cores: usize) -> Vec<(&'static str, usize)> {
+        match self {
+            Tier::Process => vec![("anomalies::", cores), ("regions::", cores.div_ceil(2))],
+            _ => Vec::new(),
+        }
     }
 
     /// Installs the tier's prerequisites and returns the environment of its tests.
