@@ -1529,6 +1529,35 @@ spec:
                       - postgresql
                       nullable: true
                       type: string
+                    multiRegion:
+                      description: The regions and the survival goal of a multi-region
+                        database, whose tables take a LOCALITY. If omitted, they are
+                        left as they are.
+                      nullable: true
+                      properties:
+                        primaryRegion:
+                          description: The region of the tables that name no other.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        regions:
+                          description: The other regions. One that is not listed is
+                            dropped from the database, unless it has rows.
+                          items:
+                            type: string
+                          maxItems: 16
+                          type: array
+                        survive:
+                          description: 'The failure that the database survives: zone,
+                            which is the default, or region.'
+                          enum:
+                          - zone
+                          - region
+                          nullable: true
+                          type: string
+                      required:
+                      - primaryRegion
+                      type: object
                     name:
                       description: Exact name of the database. The operator never
                         drops it.
@@ -1587,6 +1616,10 @@ spec:
                   - message: 'owner and dialect of a database need create: true'
                     rule: (has(self.create) && self.create) || (!has(self.owner) &&
                       !has(self.dialect))
+                  - message: 'multiRegion needs create: true, and replaces regions
+                      and partitions'
+                    rule: '!has(self.multiRegion) || (has(self.create) && self.create
+                      && !has(self.regions) && !has(self.partitions))'
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -3621,6 +3654,33 @@ spec:
                     message:
                       description: The reason why the state is not Applied.
                       type: string
+                    multiRegion:
+                      description: The declared regions that the state refers to.
+                      nullable: true
+                      properties:
+                        primaryRegion:
+                          description: The region of the tables that name no other.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        regions:
+                          description: The other regions. One that is not listed is
+                            dropped from the database, unless it has rows.
+                          items:
+                            type: string
+                          maxItems: 16
+                          type: array
+                        survive:
+                          description: 'The failure that the database survives: zone,
+                            which is the default, or region.'
+                          enum:
+                          - zone
+                          - region
+                          nullable: true
+                          type: string
+                      required:
+                      - primaryRegion
+                      type: object
                     name:
                       description: Name of the database.
                       type: string
@@ -3636,6 +3696,11 @@ spec:
                       - Pending
                       - Applied
                       type: string
+                    survivalProblems:
+                      description: The reasons why the survival goal is not met now.
+                      items:
+                        type: string
+                      type: array
                   required:
                   - name
                   - state
