@@ -32,6 +32,15 @@ INSERT INTO users (id, email, crdb_region) VALUES (3, 'b', 'ap');
 INSERT INTO users VALUES (2, 'd') ON CONFLICT (id) DO UPDATE SET email = excluded.email;
 SELECT crdb_region, * FROM users ORDER BY id;
 ALTER DATABASE app DROP REGION eu;
+-- The default follows the table's database, and not the session's.
+CREATE DATABASE other PRIMARY REGION ap;
+USE other;
+INSERT INTO app.users VALUES (7, 'from other') RETURNING crdb_region;
+USE defaultdb;
+UPDATE app.users SET crdb_region = DEFAULT WHERE id = 7 RETURNING crdb_region;
+USE app;
+DELETE FROM users WHERE id = 7;
+DROP DATABASE other;
 -- A child takes its parent's region, and follows it.
 CREATE TABLE posts (id INT PRIMARY KEY, author INT NOT NULL) LOCALITY REGIONAL BY ROW;
 ALTER TABLE posts ADD CONSTRAINT home FOREIGN KEY (crdb_region, author) REFERENCES users (crdb_region, id) ON UPDATE CASCADE ON DELETE CASCADE;

@@ -12,6 +12,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 use super::Analyzer;
 use super::conflict::use_arbiter_columns;
 use super::index::parse_stored;
+use super::locality::default_region;
 use super::raw::{Raw, Typed, lower};
 use super::row_security::PolicyUse;
 use super::rules::Changes;
@@ -112,6 +113,10 @@ impl Analyzer<'_> {
     /// Analyzes the DEFAULT expression of a column of `table`, if it has one.
     fn default_expr(&mut self, table: &TableDesc, column: &ColumnDesc) -> Result<Option<Raw>> {
         let Some(text) = &column.default else { return Ok(None) };
+        let gateway = self.info.env.node.region.as_deref();
+        if let Some(region) = default_region(self.snapshot, column, gateway) {
+            return Ok(Some(Raw::Const(region)));
+        }
         self.default_sequences.clone_from(&column.sequences);
         // The ALTER TABLE that adds a column has checked the sequences that it is bound to.
         self.draws_freely = column.identity.is_some() || !column.is_public();
@@ -145,10 +150,7 @@ impl Analyzer<'_> {
         table: &TableDesc,
         column: &ColumnDesc,
     ) -> Result<Option<ColumnDefault>> {
-        let region = self.info.env.node.region.as_deref();
-        if let Some(region) = super::locality::default_region(self.snapshot, column, region) {
-            Ok(Some(ColumnDefault { calls: Vec::new(), value: Expr::Const(region), owner: None }))
-        } else if column.is_public() {
+        if column.is_public() {
             self.plan_default(table, column)
         } else {
             self.owner_default(table, column)
