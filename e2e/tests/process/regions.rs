@@ -19,6 +19,56 @@ async fn a_region_that_is_cut_off_serves_its_own_rows() -> Result<()> {
     isolated_region::run(&mut cluster, Duration::ZERO, crdb_testkit::seed()).await.map(drop)
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn isolation_ends_with_its_duration_and_lets_no_confined_row_in_elsewhere() -> Result<()> {
+    let cluster = RegionCluster::start(&[]).await?;
+    let outside = cluster.connect(0).await?;
+    for statement in [
+        "SET CLUSTER SETTING server.isolated_region.max_duration = '5s'",
+        "ALTER DATABASE app PLACEMENT RESTRICTED",
+        "CREATE TABLE own (k INT PRIMARY KEY) LOCALITY REGIONAL BY TABLE IN europe",
+    ] {
+        outside.batch_execute(statement).await.context(statement)?;
+    }
+    cluster.wait_for_placement().await?;
+    isolated_region::wait_for_permission(&cluster).await?;
+    let inside = cluster.connect(2).await?;
+    inside.batch_execute("INSERT INTO own VALUES (1)").await?;
+    cluster.isolate(2);
+
+    let create = "CREATE TABLE IF NOT EXISTS app.late (k INT PRIMARY KEY) \
+                  LOCALITY REGIONAL BY TABLE IN europe";
+    let while_cut_off = async {
+        let poll = Timeout::Medium.poll("the region stops serving");
+        while inside.batch_execute("TABLE own").await.is_ok() {
+            poll.retry("it still serves").await?;
+        }
+        let poll = Timeout::Medium.poll("the table exists");
+        while let Err(error) = outside.batch_execute("SHOW COLUMNS FROM late").await {
+            poll.retry(error).await?;
+        }
+        outside.batch_execute("SET statement_timeout = '2s'").await?;
+        let insert = outside.batch_execute("INSERT INTO late VALUES (1)").await;
+        let error = insert.err().context("a row was stored before its region had the table")?;
+        ensure!(error.code().is_some_and(|it| it.code() == "57014"), "{error:?}");
+        cluster.0.links().heal();
+        anyhow::Ok(())
+    };
+    // The statement may fail while the system ranges change their leaseholders.
+    let creator = cluster.gateway(0)?.connect().await?;
+    let created = async {
+        let poll = Timeout::Long.poll("the table is created");
+        while let Err(error) = creator.batch_execute(create).await {
+            poll.retry(error).await?;
+        }
+        anyhow::Ok(())
+    };
+    tokio::try_join!(created, while_cut_off)?;
+    cluster.gateway(2)?.execute_retrying("UPSERT INTO app.late VALUES (2)").await?;
+    ensure!(cluster.gateway(0)?.query_value("SELECT sum(k) FROM app.late").await? == "2");
+    Ok(())
+}
+
 /// Runs `script` in a demo, and returns its exit status and all that it has printed.
 async fn run_in_demo(flags: &str, limits: &str, script: &str) -> Result<(bool, String)> {
     let dir = tempfile::tempdir()?;

@@ -159,7 +159,7 @@ async fn wait_for_progress(sides: &[Side], phase: &str) -> Result<()> {
 }
 
 /// Waits until the liveness record of every node allows its isolation.
-async fn wait_for_permission(cluster: &RegionCluster) -> Result<()> {
+pub async fn wait_for_permission(cluster: &RegionCluster) -> Result<()> {
     let query = "SELECT min(expiration) FROM crdb_internal.gossip_liveness";
     // A heartbeat that was in flight may predate the setting.
     for _ in 0..2 {
