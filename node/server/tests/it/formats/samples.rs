@@ -13,6 +13,7 @@ use crdb_liveness::{LivenessRecord, Membership};
 use crdb_rocks::{RocksEngine, RocksOptions};
 use crdb_server::store_file::{Bootstrap, StoreDir, StoreIdent, StoreMembership};
 use crdb_settings::Version;
+use crdb_sql::catalog::regions::{Region, RegionState, Regions, SuperRegion};
 use crdb_sql::catalog::{DatabaseDesc, DescState};
 use crdb_storage::{Family, Op, WriteBatch, lock, mvcc};
 
@@ -41,7 +42,8 @@ const FILE_OPTIONS: &[&str] = &[
 ];
 
 pub(crate) fn forms() -> Vec<Form> {
-    [keys(), local_keys(), engine(), records(), settings(), store_file(), rocksdb()].concat()
+    [keys(), local_keys(), engine(), records(), regions(), settings(), store_file(), rocksdb()]
+        .concat()
 }
 
 fn keys() -> Vec<Form> {
@@ -163,6 +165,27 @@ fn records() -> Vec<Form> {
     let states = [DescState::Public, DescState::Offline, DescState::Dropping];
     [&memberships.map(liveness)[..], &states.map(database), &[Form::bytes("read summary", summary)]]
         .concat()
+}
+
+/// The regions of a database, and the liveness record that lets a region serve in isolation.
+fn regions() -> Vec<Form> {
+    let states = [RegionState::Public, RegionState::Adding, RegionState::Dropping];
+    let all = ["ap", "eu", "us"].into_iter().zip(states);
+    let regions = Regions {
+        all: all.map(|(name, state)| Region { name: name.into(), state: state.into() }).collect(),
+        primary: "ap".into(),
+        secondary: Some("eu".into()),
+        survives_region: true,
+        is_restricted: true,
+        super_regions: vec![SuperRegion { name: "s".into(), regions: vec!["us".into()] }],
+    };
+    let isolation = std::time::Duration::from_secs(60);
+    let record = LivenessRecord { node: NodeId(3), isolation, ..Default::default() };
+    let forms = [
+        Form::bytes("regions of a database", prost::Message::encode_to_vec(&regions)),
+        Form::bytes("liveness of a node that may be isolated", record.encode()),
+    ];
+    forms.map(|it| Form { comment: "Version::V0_2".to_owned(), ..it }).into()
 }
 
 /// A setting is stored under its name, as text of its kind.
