@@ -19,6 +19,8 @@ pub(super) const REGIONS: [&str; 3] = ["us-east1", "us-west1", "europe-west1"];
 const OPPOSITE_ROUND_TRIPS: [u64; 3] = [150, 90, 60];
 /// The time after which a connection that waits for its link is dropped. Its caller has given up.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
+/// The pause after a failed accept, as when the process is out of file descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const CHUNK_BYTES: usize = 16 << 10;
 /// The limit on the chunks in flight in one direction of a connection.
 const CHUNKS_MAX: usize = 256;
@@ -88,12 +90,13 @@ impl Link {
         let mut connections = JoinSet::new();
         loop {
             tokio::select! {
-                Ok((caller, _)) = listener.accept() => {
-                    connections.spawn(self.clone().forward(caller, target.clone()));
-                }
+                accepted = listener.accept() => match accepted {
+                    Ok((caller, _)) => {
+                        connections.spawn(self.clone().forward(caller, target.clone()));
+                    }
+                    Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
+                },
                 Some(_) = connections.join_next() => {}
-                // The process may be out of file descriptors.
-                else => tokio::task::yield_now().await,
             }
         }
     }
