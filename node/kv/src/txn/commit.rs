@@ -191,9 +191,12 @@ impl Txn {
         for requests in chunks(&reverts, limits.cleanup_requests, limits.cleanup_bytes, size) {
             let header = self.write_header(self.sequence);
             let batch = BatchRequest { header: Some(header), requests: requests.to_vec() };
-            if let Err(error) = self.client.sender().send(batch).await {
-                let reason = format!("a rollback to a savepoint was lost: {error}");
-                return Err(self.fail(TxnError::Retry { cause: RetryCause::Aborted(reason) }));
+            match self.client.sender().send(batch).await {
+                Ok(response) => self.record_intent_timestamp(&response),
+                Err(error) => {
+                    let reason = format!("a rollback to a savepoint was lost: {error}");
+                    return Err(self.fail(TxnError::Retry { cause: RetryCause::Aborted(reason) }));
+                }
             }
         }
         self.state = TxnState::Active;

@@ -127,6 +127,8 @@ impl<R: Reader> Evaluation<'_, R> {
                 (Some(write), Some(txn)) => {
                     txn.sequence = write.sequence;
                     intent.value = write.value;
+                    // The undone write may have raised it in a batch that failed elsewhere.
+                    self.record_write_timestamp(lock::timestamp(&intent));
                     lock::put_intent(&mut self.out.batch, &key, &intent);
                     stats += MvccStats::of_intent(key.len(), &intent);
                 }
