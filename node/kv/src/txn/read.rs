@@ -295,12 +295,17 @@ impl Txn {
             Some(_) => Routing::Leaseholder,
             None => self.routing_of(requests),
         };
+        // The sender may take this for the timestamp of a first read, which must be current.
+        let observed = || match self.read_timestamp {
+            Some(_) => self.observed,
+            None => self.client.clock().now(),
+        };
         BatchHeader {
             read_timestamp: self.read_timestamp.map(Into::into),
             deadline: self.deadline().map(Into::into),
             txn: historical.is_none().then(|| self.meta.clone()),
             uncertainty_limit: uncertainty_limit.map(Into::into),
-            observed: historical.is_none().then(|| self.observed.into()),
+            observed: historical.is_none().then(|| observed().into()),
             can_forward_read_timestamp: historical.is_none() && self.unread,
             wait_policy: options.wait_policy.into(),
             routing: routing.into(),

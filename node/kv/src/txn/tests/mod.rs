@@ -15,6 +15,7 @@ mod prefetch;
 mod releases;
 mod rewrites;
 mod short_path;
+mod timestamps;
 
 use std::sync::Arc;
 use std::time::Duration;
