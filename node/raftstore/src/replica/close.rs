@@ -26,11 +26,16 @@ pub(super) fn wanted_lead<E: Engine>(
     is_global.then(|| ctx.config.settings.global_reads_lead(ctx.clock.max_offset()))
 }
 
-/// Advances and returns the closed timestamp, if the replica holds a valid lease.
-pub(super) fn close<E: Engine>(replica: &ReplicaHandle, ctx: &Ctx<'_, E>) -> Option<Timestamp> {
+/// Advances and returns the closed timestamp, if the replica holds a valid lease. It passes the
+/// clock only with `may_lead`.
+pub(super) fn close<E: Engine>(
+    replica: &ReplicaHandle,
+    ctx: &Ctx<'_, E>,
+    may_lead: bool,
+) -> Option<Timestamp> {
     let serving = replica.lease.get().filter(|serving| ctx.now < serving.expires)?;
     let (range, now) = (replica.descriptor(), ctx.sent.timestamp);
-    if let Some(lead) = wanted_lead(&range, ctx).filter(|_| now < serving.bound) {
+    if let Some(lead) = wanted_lead(&range, ctx).filter(|_| may_lead && now < serving.bound) {
         let lead = nanos(lead.min(recorded_lead(&range)));
         if lead > 0 {
             return Some(replica.writes.close(Timestamp::new(now.wall_nanos, 0).add_nanos(lead)));
@@ -44,23 +49,32 @@ pub(super) fn close<E: Engine>(replica: &ReplicaHandle, ctx: &Ctx<'_, E>) -> Opt
 }
 
 impl<E: Engine> Replica<E> {
-    /// Whether the range has global reads, so that its leader closes a timestamp in every tick.
-    pub(super) fn has_global_reads(&self, ctx: &Ctx<'_, E>) -> bool {
-        self.descriptor.as_ref().is_some_and(|range| wanted_lead(range, ctx).is_some())
+    /// Whether the range has a lead or needs one, so that its leader works on it in every tick.
+    pub(super) fn has_lead(&self, ctx: &Ctx<'_, E>) -> bool {
+        let has = |range: &RangeDescriptor| {
+            range.closed_lead_millis > 0 || wanted_lead(range, ctx).is_some()
+        };
+        self.descriptor.as_ref().is_some_and(has)
     }
 
-    /// Proposes to record the lead of a range with global reads, if the descriptor lacks it.
+    /// Whether no change of the recorded lead is in flight.
+    pub(super) fn is_lead_settled(&self) -> bool {
+        self.leadership.as_ref().is_none_or(|led| led.lead_index <= self.applied.index)
+    }
+
+    /// Proposes to record the lead that the span configuration asks for.
     pub(super) fn record_lead(&mut self, ctx: &mut Ctx<'_, E>) {
-        let Some((range, led)) = self.descriptor.as_ref().zip(self.leadership.as_ref()) else {
+        let (Some(range), Some(serving)) = (&self.descriptor, self.handle.lease.get()) else {
             return;
         };
-        let Some(next) = wanted_lead(range, ctx).and_then(|lead| with_lead(range, lead)) else {
-            return;
-        };
-        if led.lead_index > self.applied.index || self.changing || self.handle.lease.get().is_none()
-        {
+        let (lead, now) = (wanted_lead(range, ctx).unwrap_or_default(), ctx.sent.timestamp);
+        let closed = self.handle.writes.closed().max(self.handle.closed_timestamps.closed());
+        let Some(next) = with_lead(range, lead, closed, now) else { return };
+        if !self.is_lead_settled() || self.changing || now >= serving.bound {
             return;
         }
+        // An intent may have been committed before this clock reached it.
+        self.handle.observed_timestamps.record_commit(now, serving.sequence, ctx.clock);
         let proposed = self.propose_under_lease(ctx, Kind::Describe(next));
         if let Some((led, index)) = self.leadership.as_mut().zip(proposed) {
             led.lead_index = index;
@@ -77,7 +91,7 @@ impl<E: Engine> Replica<E> {
             return;
         }
         let lease_index = led.lease_index.max(self.applied.lease_index);
-        let Some(closed) = close(&self.handle, ctx) else { return };
+        let Some(closed) = close(&self.handle, ctx, self.is_lead_settled()) else { return };
         let update = SideTransportUpdate { lease_sequence: lease.sequence, lease_index, closed };
         let wire = update.to_wire(self.range_id.get());
         for replica in self.descriptor.iter().flat_map(|descriptor| &descriptor.replicas) {

@@ -197,7 +197,7 @@ impl<E: Engine> Replica<E> {
             || self.is_log_long(ctx)
             || led.catch_up.sends_snapshots()
             || led.lease_index > self.applied.lease_index
-            || self.has_global_reads(ctx)
+            || self.has_lead(ctx)
             || self.raw.raft.lead_transferee.is_some();
         if busy || !self.is_leader_and_leaseholder() {
             return None;
@@ -454,7 +454,7 @@ impl IdleLeader {
             }
         }
         if tick.closes
-            && let Some(closed) = close(&common.handle, ctx)
+            && let Some(closed) = close(&common.handle, ctx, false)
         {
             let (lease_sequence, lease_index) = common.applied;
             let update = SideTransportUpdate { lease_sequence, lease_index, closed };

@@ -171,7 +171,7 @@ impl<E: Engine> Replica<E> {
         lease_sequence: u64,
         mut kind: Kind,
     ) -> Option<Command> {
-        let closed = close(&self.handle, ctx).map(Into::into);
+        let closed = close(&self.handle, ctx, self.is_lead_settled()).map(Into::into);
         if let Kind::Split(split) = &mut kind {
             // The right side must also inherit timestamps closed since the split was evaluated,
             // including by this command.

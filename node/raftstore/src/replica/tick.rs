@@ -62,11 +62,11 @@ impl<E: Engine> Replica<E> {
         }
         self.expire_transfer_waiters(ctx.now);
         self.refresh_status(ctx);
-        let is_global = self.is_leader() && self.has_global_reads(ctx);
-        if is_global {
+        let has_lead = self.is_leader() && self.has_lead(ctx);
+        if has_lead {
             self.record_lead(ctx);
         }
-        if tick.closes || is_global {
+        if tick.closes || has_lead {
             self.send_closed_timestamp(ctx);
         }
     }

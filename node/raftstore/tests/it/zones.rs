@@ -74,6 +74,23 @@ fn a_new_lease_writes_above_all_that_global_reads_have_closed() {
 }
 
 #[test]
+fn a_range_without_global_reads_drops_its_lead_once_the_clock_has_caught_up() {
+    let mut cluster = Cluster::three(|config| {
+        config.settings.set_global_reads_lead(Duration::from_secs(5));
+    });
+    assert_eq!(outcome(&cluster.routed("a", &put("a", "1"))), "ok");
+    let lead = |it: &Cluster| it.owner("a").map(|it| it.0.closed_lead_millis);
+    let global = SpanConfig { global_reads: true, ..SpanConfig::default() };
+    configure(&mut cluster, SpanConfigs::new(global, []));
+    cluster.run(Duration::from_secs(2));
+    configure(&mut cluster, SpanConfigs::default());
+    cluster.run(Duration::from_secs(4));
+    assert_eq!(lead(&cluster), Some(5000));
+    cluster.run(Duration::from_secs(2));
+    assert_eq!(lead(&cluster), Some(0));
+}
+
+#[test]
 fn no_non_voter_is_made_before_every_node_can_read_it() {
     let mut cluster = Cluster::three(|config| {
         config.settings = StoreSettings::new(Version::MEMBERSHIP).into();
