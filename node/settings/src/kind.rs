@@ -29,6 +29,11 @@ pub enum Kind {
         /// The minimum value.
         min: Duration,
     },
+    /// A duration with an upper limit.
+    DurationUpTo {
+        /// The maximum value.
+        max: Duration,
+    },
     /// A duration, or `-1` for unlimited.
     Window,
     /// A number of bytes.
@@ -67,7 +72,7 @@ impl Kind {
             Self::Bool => "b",
             Self::Int { .. } => "i",
             Self::Float => "f",
-            Self::Duration { .. } | Self::Window => "d",
+            Self::Duration { .. } | Self::DurationUpTo { .. } | Self::Window => "d",
             Self::ByteSize { .. } => "z",
             Self::Enum(_) => "e",
             Self::Version => "m",
@@ -124,6 +129,14 @@ impl Kind {
                 }
                 u64::try_from(value.as_nanos()).map_err(|_| not("duration"))
             }
+            Self::DurationUpTo { max } => {
+                let nanos = Self::Duration { min: Duration::ZERO }.parse(text)?;
+                if Duration::from_nanos(nanos) > max {
+                    let (value, max) = (self.format(nanos), format_duration(max));
+                    return Err(ParseError(format!("{value} is longer than the maximum of {max}")));
+                }
+                Ok(nanos)
+            }
             Self::Window if text == "-1" => Ok(UNLIMITED),
             Self::Window => Self::Duration { min: Duration::ZERO }.parse(text),
             Self::ByteSize { min, max } => {
@@ -166,7 +179,9 @@ impl Kind {
             Self::Int { .. } => bits.cast_signed().to_string(),
             Self::Float => f64::from_bits(bits).to_string(),
             Self::Window if bits == UNLIMITED => "-1".to_owned(),
-            Self::Duration { .. } | Self::Window => format_duration(Duration::from_nanos(bits)),
+            Self::Duration { .. } | Self::DurationUpTo { .. } | Self::Window => {
+                format_duration(Duration::from_nanos(bits))
+            }
             Self::ByteSize { .. } => format_bytes(bits),
             Self::Enum(words) => {
                 let word = usize::try_from(bits).ok().and_then(|at| words.get(at));
@@ -258,6 +273,7 @@ mod tests {
             table(Kind::Int { min: 1, max: 10 }, &["1", "10", "0", "11", "1.5", "x"]),
             table(Kind::Float, &["0.05", "1e3", "-1", "NaN", "x"]),
             table(duration, &durations),
+            table(Kind::DurationUpTo { max: Duration::from_secs(10) }, &["0", "10s", "10m", "-1s"]),
             table(Kind::Window, &["-1", "0", "10m", "-2", "-1s", "soon"]),
             table(Kind::ByteSize { min: 0, max: u64::MAX }, &bytes),
             table(Kind::ByteSize { min: 1024, max: 2048 }, &["1023", "2048", "2049"]),

@@ -32,6 +32,7 @@ fn values(kind: Kind) -> String {
         Kind::Float => "number, at least 0".to_owned(),
         Kind::Duration { min } if min.is_zero() => "duration".to_owned(),
         Kind::Duration { min } => format!("duration, at least {}", format_duration(min)),
+        Kind::DurationUpTo { max } => format!("duration, at most {}", format_duration(max)),
         Kind::Window => "duration, or -1".to_owned(),
         Kind::ByteSize { min: 0, max: u64::MAX } => "size".to_owned(),
         Kind::ByteSize { min, max } => {

@@ -137,7 +137,7 @@ settings! {
     /// The lead of the closed timestamps of ranges with global reads.
     CLOSED_TIMESTAMP_GLOBAL_LEAD: Duration = public(
         "kv.closed_timestamp.lead_for_global_reads_override",
-        Kind::Duration { min: Duration::ZERO },
+        Kind::DurationUpTo { max: Duration::from_secs(10) },
         "0s",
         "how far global tables close timestamps ahead, which each write waits for; 0 means the \
          maximum clock offset plus 200ms",

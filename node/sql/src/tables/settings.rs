@@ -34,7 +34,7 @@ pub(super) fn column(name: &str) -> Result<Column> {
         Kind::Bool => S::Bool,
         Kind::Int { .. } => S::Int8,
         Kind::Float => S::Float8,
-        Kind::Duration { .. } => S::Interval,
+        Kind::Duration { .. } | Kind::DurationUpTo { .. } => S::Interval,
         Kind::ByteSize { .. }
         | Kind::Enum(_)
         | Kind::Version
@@ -55,7 +55,7 @@ pub(super) fn value(info: &SessionInfo, name: &str) -> Result<Datum> {
         Kind::Bool => Datum::Bool(text == "true"),
         Kind::Int { .. } => Datum::Int(text.parse().unwrap_or_default()),
         Kind::Float => Datum::Float(text.parse().unwrap_or_default()),
-        Kind::Duration { .. } => {
+        Kind::Duration { .. } | Kind::DurationUpTo { .. } => {
             let micros = parse_duration(&text).as_ref().map_or(0, Duration::as_micros);
             let micros = i64::try_from(micros).unwrap_or(i64::MAX);
             Datum::Interval(Interval { months: 0, days: 0, micros })
