@@ -13,7 +13,7 @@ use crdb_kv::{LastKeepalive, SendTicket, Transport, TransportError};
 use crdb_liveness::HealthMonitor;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{BatchRequest, BatchResponse, RangeDescriptor};
-use crdb_settings::{ISOLATED_REGION_MAX_DURATION, Settings};
+use crdb_settings::{CLUSTER_VERSION, ISOLATED_REGION_MAX_DURATION, Settings, Version};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::{Instant, interval_at};
@@ -196,6 +196,7 @@ impl Transport for NodeTransport {
     fn unreachable_region(&self, node: NodeId) -> Option<String> {
         if node == self.node
             || self.settings.get(ISOLATED_REGION_MAX_DURATION).is_zero()
+            || self.settings.get(CLUSTER_VERSION) < Version::V0_2
             || !self.is_silent(node)
             || !self.is_in_other_region(node)
         {
