@@ -113,7 +113,7 @@ impl SchemaChanger {
         for row in rows {
             let record = LivenessRecord::decode(&row.value)
                 .map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))?;
-            alive.extend((now <= record.expiration.add_nanos(grace)).then_some(record.node));
+            alive.extend((now <= record.serves_until().add_nanos(grace)).then_some(record.node));
         }
         Ok(alive)
     }

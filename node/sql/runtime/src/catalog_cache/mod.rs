@@ -45,6 +45,7 @@ pub use pins::TablePin;
 use pins::VersionPins;
 pub use snapshot::{PRIVATE_VERSION, Snapshot};
 
+use crate::jobs::is_transient;
 use crate::kv::{Batch, Kv, Reply, sql};
 use crate::timer::Timer;
 
@@ -352,11 +353,15 @@ impl Catalog {
         if let Some(snapshot) = self.history.find(as_of.timestamp) {
             return Ok(snapshot);
         }
-        // An isolated region has had one version since it last read the catalog.
-        let isolated = self.isolated_snapshot();
-        if let Some(found) = isolated.and_then(|it| self.history.find_since(&it, as_of.timestamp)) {
-            return Ok(found);
-        }
+        self.read_at(as_of).await.or_else(|error| {
+            // An isolated region has had one version since it last read the catalog. The read
+            // comes first, because the link may be back before the node has noticed.
+            let isolated = self.isolated_snapshot().filter(|_| is_transient(&error));
+            isolated.and_then(|it| self.history.find_since(&it, as_of.timestamp)).ok_or(error)
+        })
+    }
+
+    async fn read_at(&self, as_of: AsOf) -> Result<Arc<Snapshot>> {
         let missing = || {
             SqlError::new(
                 SqlState::INVALID_PARAMETER_VALUE,
