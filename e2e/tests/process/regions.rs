@@ -126,6 +126,11 @@ async fn no_key_of_a_confined_row_reaches_another_region() -> Result<()> {
          VALUES ('key-of-east', 'value-of-east', 'east'), ('key-of-europe', 'value-of-europe', 'europe')",
         "SET autocommit_before_ddl = off",
         "BEGIN; CREATE INDEX ON t (v); COMMIT",
+        "BEGIN; CREATE TABLE u (k TEXT PRIMARY KEY) LOCALITY REGIONAL BY TABLE IN east; COMMIT",
+        "INSERT INTO u VALUES ('key-of-east')",
+        "CREATE TABLE w (k TEXT PRIMARY KEY, v TEXT) LOCALITY REGIONAL BY ROW",
+        "INSERT INTO w (k, crdb_region) VALUES ('w', 'east')",
+        "UPSERT INTO w VALUES ('w', 'value-of-east')",
         "BEGIN; UPDATE t SET v = v || '!'; COMMIT",
     ] {
         client.batch_execute(statements).await.context(statements)?;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use crdb_keys::{Key, layout};
 use crdb_kv::{ReadOptions, Txn};
 use crdb_proto::kv::LockStrength;
-use crdb_sql_catalog::{Descriptor, LockMode};
+use crdb_sql_catalog::{Descriptor, Draft, LockMode};
 use crdb_sql_exec::StatementTxn;
 use crdb_sql_runtime::catalog_cache::Snapshot;
 use crdb_sql_runtime::kv::{Batch, Reply, retry_error, txn_error};
@@ -14,6 +14,7 @@ use crdb_value::Result;
 use super::TxnChanger;
 use super::change::Change;
 use super::locks::borrowed;
+use super::regions::unplaced_tables;
 use super::wait::CatalogWait;
 
 /// Locks a key at the present time, and returns its bytes.
@@ -82,7 +83,7 @@ impl TxnChanger<'_> {
         let (state, now) = (self.txn.state.lock(), self.txn.node.clock.wall_nanos());
         let mut staged = Staged::clone(state.staged());
         staged.rebase(base)?;
-        let draft = staged.draft;
+        let mut draft = staged.draft;
         if let Some(conflict) = draft.conflict_with(base) {
             return Err(retry_error(&conflict));
         }
@@ -90,6 +91,7 @@ impl TxnChanger<'_> {
         if let Some(mismatch) = draft.region_mismatch(base) {
             return Err(retry_error(&mismatch));
         }
+        draft.extend(Draft::of_descriptors(&unplaced_tables(base, &draft)), base);
         let mut change = Change::new(base);
         change.writes = draft.writes(base);
         change.retain_replaced_indexes(base)?;
@@ -119,6 +121,7 @@ impl TxnChanger<'_> {
             // Logins use a node's cached catalog.
             drop(CatalogWait::new(node.catalog().version()).blockers(node).await);
         }
+        drop(Box::pin(self.schema.place_new_tables(&staged.draft)).await);
         if !staged.dropped.is_empty() {
             self.schema.delete_dropped_rows(started).await;
         }

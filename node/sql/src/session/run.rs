@@ -337,9 +337,7 @@ impl Session {
                 let is_blocked = |version: &u64| {
                     self.txn.as_ref().is_some_and(|open| open.blocks_change(&snapshot, *version))
                 };
-                if self.txn.is_some() {
-                    crdb_sql_schema::check_placed(&snapshot, &plan.statement)?;
-                }
+                self.check_placed(&snapshot, &plan)?;
                 if let Some(table) = plan.tables.creating.filter(|table| created != Some(*table)) {
                     drop(snapshot);
                     Box::pin(self.services.schema.wait_for_creation(
@@ -381,6 +379,7 @@ impl Session {
             }
             // Save the plan for the next execution.
             prepared.replace_plan(Arc::clone(&plan));
+            self.check_placed(&snapshot, &plan)?;
             let is_locked =
                 as_of.is_none() && self.excluding_lock(&snapshot, &plan.tables.uses).is_some();
             if plan.tables.offline.is_empty()
@@ -390,6 +389,13 @@ impl Session {
             {
                 return Ok((snapshot, plan));
             }
+        }
+    }
+
+    fn check_placed(&self, snapshot: &Snapshot, plan: &CachedPlan) -> Result<()> {
+        match self.txn {
+            Some(_) => crdb_sql_schema::check_placed(snapshot, &plan.statement),
+            None => Ok(()),
         }
     }
 

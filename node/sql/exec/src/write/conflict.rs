@@ -190,9 +190,12 @@ async fn resolve(
 ) -> Result<Option<Row>> {
     match &plan.conflict {
         Conflict::Upsert { whole } => {
-            // Columns that are not named keep their values.
-            for ((slot, old), source) in row.iter_mut().zip(old).zip(&plan.sources) {
-                if source.is_none() && !whole {
+            // Columns that are not named keep their values. A default never moves a row.
+            let region = plan.table.region_column();
+            for (at, ((slot, old), source)) in
+                row.iter_mut().zip(old).zip(&plan.sources).enumerate()
+            {
+                if source.is_none() && (!whole || Some(at) == region) {
                     slot.clone_from(old);
                 }
             }

@@ -85,6 +85,10 @@ pub fn check_unplaced(catalog: &CatalogData, table: &TableDesc) -> Result<()> {
         return Err(invalid_table(format!("table \"{name}\" has partitions of its own"))
             .with_hint("Remove them with PARTITION BY NOTHING first."));
     }
+    // A new table has no id yet, and would be taken for RANGE default.
+    if table.id == 0 {
+        return Ok(());
+    }
     let places = |it: &ZoneObject| {
         catalog.zones.record(it.path().id()).is_some_and(|it| it.sets_placement())
     };
@@ -113,6 +117,11 @@ pub fn apply_locality(
     let column = match locality {
         Locality::ByRow(name) => {
             let name = name.clone().unwrap_or_else(|| ast::Ident::synthetic(REGION_COLUMN));
+            // The old copy of the rows stays where it is when the primary region changes.
+            if catalog.table_by_id(table.id).is_some() && !table.is_regional_by_row() {
+                let region = Some(regions.primary.clone());
+                new.elements.home.get_or_insert(Home { region });
+            }
             Some(key_column(&table.columns, &name, false)?.column)
         }
         Locality::Global => {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crdb_keys::layout;
-use crdb_sql_catalog::{CatalogData, TableDesc, TableName, ZoneObject};
+use crdb_sql_catalog::{CatalogData, DescState, Draft, TableDesc, TableName, ZoneObject};
 use crdb_sql_plan::analyze::{apply_locality, set_region_constraint};
 use crdb_sqlfront::ast::LocalityChange;
 use crdb_value::{Result, SqlState};
@@ -51,6 +51,28 @@ impl SchemaChanger {
             false => vec![(layout::table_span(table.id), ZoneObject::Table(Arc::clone(table)))],
         };
         Some(PlacementWait::of_spans(&self.node, catalog, table.id, spans))
+    }
+
+    /// Places the confined tables that the commit of `draft` has created. Their first writer does
+    /// so if this fails.
+    pub(crate) async fn place_new_tables(&self, draft: &Draft) -> Result<()> {
+        if draft.is_empty() {
+            return Ok(());
+        }
+        let catalog = self.node.catalog().pin().await?.data();
+        let tables = draft.written().filter_map(|it| catalog.table_by_id(it.id()));
+        let is_confined = |table: &TableDesc| {
+            catalog.regions(table.database).is_some_and(|it| it.confines(table))
+        };
+        let new = tables.filter(|it| it.state == DescState::Creating && is_confined(it));
+        for id in Vec::from_iter(new.map(|it| it.id)) {
+            self.announce_zones(catalog.version()).await;
+            if self.place_new_table(id).await?.is_some() {
+                break;
+            }
+            self.try_finish_creation(id).await?;
+        }
+        Ok(())
     }
 
     /// Waits for the [`Self::first_placement`] of a table. Returns a notice if that takes too long.

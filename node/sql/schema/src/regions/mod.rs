@@ -23,5 +23,5 @@ mod steps;
 mod survival;
 
 pub use staging::check_placed;
-pub(crate) use staging::has_region_partitions;
+pub(crate) use staging::{has_region_partitions, unplaced_tables};
 pub use survival::DatabaseSurvival;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crdb_keys::layout;
 use crdb_sql_catalog::elements::IndexState;
-use crdb_sql_catalog::{CatalogData, Descriptor, Draft, Retained, TableDesc};
+use crdb_sql_catalog::{CatalogData, DescState, Descriptor, Draft, Retained, TableDesc};
 use crdb_sql_plan::physical::StatementPlan;
 use crdb_sql_runtime::catalog_cache::Snapshot;
 use crdb_value::{Result, SqlError};
@@ -119,13 +119,28 @@ impl SchemaChanger {
 /// move to its regions only after the commit.
 pub fn check_placed(snapshot: &Snapshot, plan: &StatementPlan) -> Result<()> {
     let mut tables = plan.writes().map(|it| &it.target.table);
-    let unplaced = tables.find(|table| {
-        snapshot.published().table_by_id(table.id).is_none()
-            && snapshot.regions(table.database).is_some_and(|it| it.confines(table))
-    });
+    let unplaced = tables.find(|table| is_unplaced(snapshot.published(), table));
     unplaced.map_or(Ok(()), |table| {
         let what =
             format!("writing the confined table \"{}\" before its creation commits", table.name);
         Err(SqlError::unsupported(what).with_hint("Create the table first, and then fill it."))
     })
+}
+
+/// Whether `table` is confined, and public only in a draft on top of `base`.
+fn is_unplaced(base: &CatalogData, table: &TableDesc) -> bool {
+    table.state == DescState::Public
+        && base.table_by_id(table.id).is_none_or(|it| it.state == DescState::Creating)
+        && base.regions(table.database).is_some_and(|it| it.confines(table))
+}
+
+/// Returns the new confined tables of `draft` as its commit publishes them: without writes until
+/// their ranges are placed.
+pub(crate) fn unplaced_tables(base: &CatalogData, draft: &Draft) -> Vec<Descriptor> {
+    let hold = |descriptor: &Descriptor| {
+        let Descriptor::Table(table) = descriptor else { return None };
+        let held = || TableDesc { state: DescState::Creating, ..TableDesc::clone(table) };
+        is_unplaced(base, table).then(|| Descriptor::Table(held().into()))
+    };
+    draft.written().filter_map(hold).collect()
 }
