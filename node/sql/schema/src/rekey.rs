@@ -478,6 +478,12 @@ pub(super) fn check_fits_key(new: &TableDesc, row: &[Datum]) -> Result<()> {
 }
 
 fn no_partition_error(new: &TableDesc, row: &[Datum]) -> SqlError {
+    if new.is_regional_by_row() {
+        let message =
+            format!("table \"{}\" has rows in a region that its database lacks", new.name);
+        return SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
+            .with_hint("Add the region, or update or delete these rows first.");
+    }
     let values = format_implicit_key(new, row, &FormatSettings::default());
     SqlError::unsupported("rows outside of every partition of an implicitly partitioned table")
         .with_detail(format!("Table \"{}\" has rows with {values}.", new.name))

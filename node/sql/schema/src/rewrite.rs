@@ -95,7 +95,9 @@ impl SchemaChanger {
         check_copyable(snapshot, old)?;
         let has_indexes = !(old.elements.indexes.is_empty() && new.elements.indexes.is_empty());
         let is_same = old.primary.partitioning.partitions == new.primary.partitioning.partitions;
-        let copies = !has_same_row_encoding(old, &new) || has_indexes && !is_same;
+        // The copy finds the rows whose region the database lacks.
+        let gains_regions = new.is_regional_by_row() && !old.is_regional_by_row();
+        let copies = !has_same_row_encoding(old, &new) || has_indexes && !is_same || gains_regions;
         let (mut layout, dropped_column) = with_dropped_column(old, layout_of(&new));
         let mut table = edits.edit(old).clone();
         if copies {
