@@ -351,6 +351,11 @@ impl CatalogData {
         spans.extend(
             owners.map(|(span, owner)| (span, owner.object.nearest_configured(self).path())),
         );
+        // A sequence shares the survival goal and the home of its database.
+        let regional = self.sequences.values().filter(|it| self.regions(it.database).is_some());
+        spans.extend(
+            regional.map(|it| (layout::table_span(it.id), ZonePath::database(it.database))),
+        );
         spans.retain(|(_, path)| path.id() != NamedZone::Default.id());
         spans.sort_by(|(a, _), (b, _)| a.cmp(b));
         spans
