@@ -24,12 +24,14 @@ ALTER DATABASE app CONFIGURE ZONE USING num_replicas = 7;
 ALTER TYPE crdb_internal_region ADD VALUE 'mars';
 SELECT gateway_region(), default_to_database_primary_region('mars');
 -- Rows in regions
+ALTER RANGE default CONFIGURE ZONE USING num_replicas = 3;
 CREATE TABLE users (id INT PRIMARY KEY, email TEXT UNIQUE) LOCALITY REGIONAL BY ROW;
 INSERT INTO users VALUES (1, 'a');
 INSERT INTO users (id, email, crdb_region) VALUES (2, 'b', 'eu');
 INSERT INTO users (id, email, crdb_region) VALUES (1, 'c', 'ap');
 INSERT INTO users (id, email, crdb_region) VALUES (3, 'b', 'ap');
 INSERT INTO users VALUES (2, 'd') ON CONFLICT (id) DO UPDATE SET email = excluded.email;
+UPSERT INTO users VALUES (2, 'd');
 SELECT crdb_region, * FROM users ORDER BY id;
 ALTER DATABASE app DROP REGION eu;
 -- The default follows the table's database, and not the session's.
@@ -79,6 +81,23 @@ EXPLAIN SELECT item FROM stock WHERE shop = 2;
 SELECT * FROM stock WHERE shop = 2 ORDER BY item;
 SELECT * FROM stock WHERE shop = 4;
 ALTER TABLE stock ALTER COLUMN home DROP EXPRESSION;
+-- A unique key with the region in it, or with a generated value, is checked in one region.
+CREATE TABLE tokens (name TEXT, token UUID UNIQUE DEFAULT gen_random_uuid(), UNIQUE (crdb_region, name)) LOCALITY REGIONAL BY ROW;
+INSERT INTO tokens (name, crdb_region) VALUES ('a', 'us'), ('a', 'eu');
+INSERT INTO tokens (name, crdb_region) VALUES ('a', 'eu');
+INSERT INTO tokens (name, token) VALUES ('b', '00000000-0000-4000-8000-000000000001');
+INSERT INTO tokens (name, token, crdb_region) VALUES ('c', '00000000-0000-4000-8000-000000000001', 'eu');
+INSERT INTO tokens (name, crdb_region) VALUES ('a', 'eu') ON CONFLICT (crdb_region, name) DO UPDATE SET token = '00000000-0000-4000-8000-000000000001';
+DROP TABLE tokens;
+-- A row whose region is gone does not become part of a table that is REGIONAL BY ROW.
+CREATE DATABASE shrunk PRIMARY REGION us REGIONS ap;
+USE shrunk;
+CREATE TABLE t (r crdb_internal_region, id INT, PRIMARY KEY (r, id));
+INSERT INTO t VALUES ('ap', 1);
+ALTER DATABASE shrunk DROP REGION ap;
+ALTER TABLE t SET LOCALITY REGIONAL BY ROW AS r;
+USE app;
+DROP DATABASE shrunk CASCADE;
 -- Every locality becomes every other.
 CREATE TABLE moved (k INT PRIMARY KEY, v INT UNIQUE);
 INSERT INTO moved VALUES (1, 1);
@@ -94,4 +113,10 @@ ALTER DATABASE app PLACEMENT RESTRICTED;
 ALTER DATABASE app SURVIVE REGION FAILURE;
 SHOW ZONE CONFIGURATION FROM TABLE moved;
 CREATE TABLE copied AS SELECT * FROM moved;
+BEGIN;
+CREATE TABLE early (k INT PRIMARY KEY) LOCALITY REGIONAL BY ROW;
+PREPARE fill AS INSERT INTO early VALUES (1);
+CREATE TABLE unrelated (k INT PRIMARY KEY);
+EXECUTE fill;
+ROLLBACK;
 EXPLAIN SELECT * FROM users WHERE email = 'a';

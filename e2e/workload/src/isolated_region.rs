@@ -101,6 +101,9 @@ pub async fn run(cluster: &mut RegionCluster, duration: Duration, seed: u64) -> 
         "SET CLUSTER SETTING server.isolated_region.max_duration = '1h'",
         "CREATE TABLE notes (id INT PRIMARY KEY) LOCALITY REGIONAL BY ROW",
         "INSERT INTO notes (id, crdb_region) VALUES (1, 'east'), (2, 'europe')",
+        "CREATE TABLE visits (id UUID PRIMARY KEY DEFAULT gen_random_uuid(), name TEXT, \
+         token UUID UNIQUE DEFAULT gen_random_uuid(), UNIQUE (crdb_region, name)) \
+         LOCALITY REGIONAL BY ROW",
         "CREATE USER reader",
         "GRANT SELECT ON notes TO reader",
     ] {
@@ -183,6 +186,7 @@ async fn check_new_connection(cluster: &RegionCluster) -> Result<()> {
     let inside = cluster.connect(INSIDE).await?;
     ensure!(inside.query("SELECT id FROM notes WHERE id = 2", &[]).await?.len() == 1);
     inside.batch_execute("INSERT INTO notes VALUES (2) ON CONFLICT DO NOTHING").await?;
+    inside.batch_execute("INSERT INTO visits (name) VALUES ('inside')").await?;
     read_stale_row(&inside).await?;
     let error = inside.query("SELECT id FROM notes WHERE crdb_region = 'east'", &[]).await.err();
     let error = error.context("a row of another region was read")?;

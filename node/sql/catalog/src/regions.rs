@@ -173,6 +173,23 @@ impl TableDesc {
         self.region_inputs().is_some_and(|it| !it.is_empty() && it.iter().all(is_in_key))
     }
 
+    /// Whether rows that agree on `key` are in the same region.
+    pub fn determines_region(&self, key: &[KeyColumn]) -> bool {
+        let is_in_key = |at: &usize| key.iter().any(|it| it.column == *at);
+        self.region_column().is_some_and(|it| is_in_key(&it))
+            || self.region_inputs().is_some_and(|it| !it.is_empty() && it.iter().all(is_in_key))
+    }
+
+    /// Whether the default of the column at `at` generates a value that no row has yet.
+    pub fn generates_ids(&self, at: usize) -> bool {
+        use crdb_value::SqlType::{Int8, Numeric, QChar, Uuid};
+        // Other types would round or truncate the id.
+        let is_exact = |ty| matches!(ty, Int8 | Numeric | Uuid) || ty.is_string() && ty != QChar;
+        let default = self.columns.get(at).filter(|it| is_exact(it.spec.ty));
+        let default = default.and_then(|it| it.default.as_deref());
+        matches!(default, Some("unique_rowid()" | "gen_random_uuid()"))
+    }
+
     /// Finds the partition of a value of the region column.
     pub fn region_partition(&self, value: &Datum) -> Option<&Partition> {
         let mut encoded = Vec::new();

@@ -104,10 +104,17 @@ pub(super) fn rival_keys<'a>(
     writer: &'a IndexWriter,
     entry: &'a IndexEntry,
 ) -> impl Iterator<Item = Key> + 'a {
-    let under = move |part: &'a Key| {
-        writer.prefixes.iter().map(move |prefix| [prefix.as_slice(), part].concat().into())
-    };
-    entry.unique_part.iter().flat_map(under)
+    entry.unique_part.iter().flat_map(move |part| {
+        rival_prefixes(writer, entry).map(move |prefix| [prefix, part].concat().into())
+    })
+}
+
+fn rival_prefixes<'a>(
+    writer: &'a IndexWriter,
+    entry: &'a IndexEntry,
+) -> impl Iterator<Item = &'a [u8]> {
+    let all = writer.prefixes.iter().map(Vec::as_slice);
+    all.filter(move |prefix| !writer.checks_locally || entry.key.starts_with(prefix))
 }
 
 /// Formats the key of a row as `(a, b)=(1, 2)`.
@@ -184,7 +191,7 @@ impl EntryWrites<'_> {
         let mut stored = keys.iter().zip(lock_all(ctx, rules, &keys).await?);
         let mut written = HashSet::new();
         for (entry, index, row) in unique {
-            let rivals = stored.by_ref().take(index.prefixes.len());
+            let rivals = stored.by_ref().take(rival_prefixes(index, &entry).count());
             if rivals.filter(|(key, value)| value.is_some() || written.contains(*key)).count() > 0 {
                 return Err(violation_error(index, ctx, row));
             }

@@ -8,7 +8,7 @@ use crdb_sql_catalog::encoding::has_exact_keys;
 use crdb_sql_plan::physical::{
     ApplyItem, ApplyKind, BlockingFn, Conflict, InsertPlan, Plan, RegionSource, TableRules,
 };
-use crdb_value::{Datum, Result, Row, SqlType};
+use crdb_value::{Datum, Result, Row};
 
 use super::cascade::relieve_queue;
 use super::conflict::{WrittenKeys, conflicts_locally, resolve_conflicts};
@@ -207,19 +207,9 @@ async fn insert_input(
 
 /// Whether a key column gets a freshly generated unique value, so that the key cannot exist yet.
 fn has_generated_key(plan: &InsertPlan) -> bool {
-    let generated = |column: usize| {
-        let exact = plan.table.columns.get(column).filter(|c| keeps_ids_distinct(c.spec.ty));
-        let default = exact.and_then(|c| c.default.as_deref());
-        matches!(default, Some("unique_rowid()" | "gen_random_uuid()"))
-            && plan.sources.get(column).is_none_or(Option::is_none)
-    };
-    plan.table.declared_key().iter().any(|k| generated(k.column))
-}
-
-/// Whether a type stores a generated id without rounding or truncating it.
-fn keeps_ids_distinct(ty: SqlType) -> bool {
-    use SqlType as S;
-    matches!(ty, S::Int8 | S::Numeric | S::Uuid) || ty.is_string() && ty != S::QChar
+    let is_defaulted = |at: usize| plan.sources.get(at).is_none_or(Option::is_none);
+    let mut key = plan.table.declared_key().iter();
+    key.any(|it| is_defaulted(it.column) && plan.table.generates_ids(it.column))
 }
 
 async fn insert_new(

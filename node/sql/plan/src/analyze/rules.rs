@@ -304,6 +304,7 @@ impl Analyzer<'_> {
                 index: None,
                 state,
                 prefixes: layout.declared_key_prefixes(),
+                checks_locally: false,
                 conversion: None,
             };
             let writers = [primary].into_iter().chain(self.index_writers(&layout, Some(state))?);
@@ -327,6 +328,7 @@ impl Analyzer<'_> {
             layout: Arc::clone(layout),
             state: state.unwrap_or(index.layout.desc.state()),
             prefixes: index.layout.prefixes.clone(),
+            checks_locally: layout.determines_region(&index.layout.key),
             index: Some(index),
             conversion: None,
         });

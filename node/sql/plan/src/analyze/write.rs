@@ -214,7 +214,10 @@ impl Analyzer<'_> {
             Conflict::DoUpdate { sets, .. } => sets.iter().map(|(at, _)| *at).collect(),
         };
         let changes = Changes { inserts: true, ..Changes::update(&table, updated.iter().copied()) };
-        let rules = self.write_rules(&table, changes)?;
+        let mut rules = self.write_rules(&table, changes)?;
+        if matches!(conflict, Conflict::Fail) && table.is_regional_by_row() {
+            rules.target.trust_generated_ids(&sources);
+        }
         let (resolves_primary_key, arbiters) = self.arbiters(insert, &rules.target)?;
         let mut scope = table_scope(&table, &database, self.ids.add_range(table.columns.len()));
         rename_scope(&mut scope, insert.alias.as_ref());

@@ -153,6 +153,18 @@ pub struct TableRules {
 }
 
 impl TableRules {
+    /// Limits the uniqueness checks of an insert from `sources` to the row's own partition, for
+    /// the indexes in which it generates a key column.
+    pub(crate) fn trust_generated_ids(&mut self, sources: &[Option<usize>]) {
+        let is_generated = |at| sources.get(at) == Some(&None) && self.table.generates_ids(at);
+        let own =
+            self.indexes.iter_mut().filter(|it| it.layout.primary.id == self.table.primary.id);
+        for writer in own {
+            let mut key = writer.index.iter().flat_map(|it| &it.layout.key);
+            writer.checks_locally |= key.any(|it| is_generated(it.column));
+        }
+    }
+
     /// Lists the columns that can change if `assigned` are set.
     pub fn changed_columns(&self, assigned: &[usize]) -> Vec<usize> {
         let mut changed = with_readers(assigned, self.generated.iter().map(|(at, e)| (*at, e)));
@@ -177,6 +189,8 @@ pub struct IndexWriter {
     pub state: IndexState,
     /// The prefixes under which a unique key can be.
     pub prefixes: Vec<Vec<u8>>,
+    /// Whether no other partition can have an entry's unique key, so that none is checked.
+    pub checks_locally: bool,
     /// The conversion of the table's rows into those of the layout, if they differ.
     pub conversion: Option<Arc<RowConversion>>,
 }
