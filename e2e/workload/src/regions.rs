@@ -51,9 +51,15 @@ impl RegionCluster {
 
     /// Gives the links their [`ROUND_TRIPS`].
     pub fn add_distances(&self) {
+        self.scale_distances(1.0);
+    }
+
+    /// Gives the links `factor` times their [`ROUND_TRIPS`].
+    pub fn scale_distances(&self, factor: f64) {
         for ([a, b], millis) in ROUND_TRIPS {
+            let delay = Duration::from_millis(millis).mul_f64(factor / 2.0);
             for (from, to) in nodes_of(a).flat_map(|from| nodes_of(b).map(move |to| (from, to))) {
-                self.0.links().set_distance(from, to, Duration::from_millis(millis) / 2);
+                self.0.links().set_distance(from, to, delay);
             }
         }
     }

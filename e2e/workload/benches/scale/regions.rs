@@ -1,5 +1,6 @@
 //! The latency of statements in a multi-region database, from the farthest region.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -13,6 +14,7 @@ use crate::loadgen::{Loadgen, url};
 
 const FARTHEST: usize = 2;
 const ROUNDS: usize = 15;
+const FAILOVERS: usize = 5;
 /// The ranges of the table `wide`.
 const RANGES: usize = 100;
 
@@ -71,22 +73,51 @@ async fn start(options: &MultiRegionOptions) -> Result<RegionCluster> {
     RegionCluster::start(&[format!("--max-offset={}", options.max_offset)]).await
 }
 
-/// Prints the median time of a statement.
-async fn measure(client: &Client, name: &str, statement: &str) -> Result<()> {
+/// Returns the median time of a statement in the given rounds.
+async fn median(client: &Client, statement: &str, rounds: Range<usize>) -> Result<Duration> {
     let mut times = Vec::new();
-    for round in 0..ROUNDS {
+    for round in rounds {
         let began = Instant::now();
-        client
-            .batch_execute(&statement.replace('#', &round.to_string()))
-            .await
-            .context(name.to_owned())?;
+        let text = statement.replace('#', &round.to_string());
+        client.batch_execute(&text).await.context(text)?;
         times.push(began.elapsed());
         // Lets the last statement's intents be resolved.
         sleep(Duration::from_millis(400)).await;
     }
     times.sort();
-    println!("{name:<36} {:>8.1?}", times.get(ROUNDS / 2).context("no rounds")?);
+    times.get(times.len() / 2).copied().context("no rounds")
+}
+
+/// Prints each statement's median, and the part of it that is spent on links between regions. That
+/// part is twice what the statement saves when the distances are halved.
+async fn measure(cluster: &RegionCluster, client: &Client, all: &[(&str, &str)]) -> Result<()> {
+    for (name, statement) in all {
+        cluster.scale_distances(0.5);
+        let near = median(client, statement, 0..ROUNDS).await?;
+        cluster.add_distances();
+        let far = median(client, statement, ROUNDS..2 * ROUNDS).await?;
+        println!("{name:<36} {far:>8.1?}, on links {:>8.1?}", far.saturating_sub(near) * 2);
+    }
     Ok(())
+}
+
+/// Cuts the primary region off, and returns the time until a write succeeds.
+async fn fail_over(cluster: &RegionCluster, client: &Client) -> Result<Duration> {
+    cluster.isolate(0);
+    let (began, poll) = (Instant::now(), Timeout::Medium.poll("a write succeeds"));
+    while let Err(error) = client.batch_execute("UPSERT INTO ledger VALUES (1, 1)").await {
+        poll.retry(error).await?;
+    }
+    let elapsed = began.elapsed();
+    cluster.0.links().heal();
+    let poll = Timeout::Long.poll("the lease returns to the primary region");
+    let query = "SELECT lease_holder_locality FROM [SHOW RANGES FROM TABLE ledger WITH DETAILS]";
+    while !client.query_one(query, &[]).await?.try_get::<_, &str>(0)?.contains(REGIONS[0]) {
+        poll.retry("it is elsewhere").await?;
+    }
+    cluster.wait_for_placement().await?;
+    sleep(Duration::from_secs(10)).await;
+    Ok(elapsed)
 }
 
 pub(crate) async fn latency(options: &MultiRegionOptions) -> Result<()> {
@@ -100,20 +131,16 @@ pub(crate) async fn latency(options: &MultiRegionOptions) -> Result<()> {
     cluster.add_distances();
     sleep(Duration::from_secs(5)).await;
     println!("round trips from the client's region: 90 ms to the primary one, 150 ms to the other");
-    for (name, statement) in STATEMENTS {
-        measure(&client, name, statement).await?;
-    }
+    measure(&cluster, &client, &STATEMENTS).await?;
     client.batch_execute("DROP TABLE wide").await?;
     client.batch_execute(&format!("ALTER DATABASE {DATABASE} SURVIVE REGION FAILURE")).await?;
     cluster.wait_for_placement().await?;
     let local = "UPDATE users SET visits = visits + 1 WHERE email = 'first'";
-    measure(&client, "update under SURVIVE REGION FAILURE", local).await?;
-    cluster.isolate(0);
-    let (began, poll) = (Instant::now(), Timeout::Medium.poll("a write succeeds"));
-    while let Err(error) = client.batch_execute("UPSERT INTO ledger VALUES (1, 1)").await {
-        poll.retry(error).await?;
+    measure(&cluster, &client, &[("update under SURVIVE REGION FAILURE", local)]).await?;
+    for _ in 0..FAILOVERS {
+        let elapsed = fail_over(&cluster, &client).await?;
+        println!("{:<36} {elapsed:>8.1?}", "write after the primary is cut off");
     }
-    println!("{:<36} {:>8.1?}", "write after the primary is cut off", began.elapsed());
     Ok(())
 }
 
