@@ -63,6 +63,7 @@ mod confinement;
 mod coordinator;
 mod deadline;
 mod error;
+mod flush;
 mod footprint;
 mod global_reads;
 mod heartbeat;
