@@ -69,6 +69,47 @@ async fn isolation_ends_with_its_duration_and_lets_no_confined_row_in_elsewhere(
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_name_changes_its_meaning_while_an_isolated_region_serves_its_data() -> Result<()> {
+    let cluster = RegionCluster::start(&[]).await?;
+    let outside = cluster.connect(0).await?;
+    for statement in [
+        "SET CLUSTER SETTING server.isolated_region.max_duration = '1h'",
+        "SET autocommit_before_ddl = off",
+        "CREATE SCHEMA s",
+        "CREATE TYPE mood AS ENUM ('up')",
+        "CREATE TABLE s.inside (k INT PRIMARY KEY, m mood) LOCALITY REGIONAL BY TABLE IN europe",
+        "CREATE TABLE near (k INT PRIMARY KEY)",
+        "CREATE VIEW lower AS SELECT k FROM s.inside",
+        "CREATE VIEW upper AS SELECT k FROM lower",
+    ] {
+        outside.batch_execute(statement).await.context(statement)?;
+    }
+    cluster.wait_for_placement().await?;
+    isolated_region::wait_for_permission(&cluster).await?;
+    cluster.isolate(2);
+    // This returns once the records of the region have expired.
+    cluster.gateway(0)?.execute_retrying("CREATE TABLE IF NOT EXISTS app.late (k INT)").await?;
+    outside.batch_execute("ALTER TABLE near RENAME TO nearer").await?;
+    outside.batch_execute("SET statement_timeout = '1s'").await?;
+    for statement in [
+        "ALTER TABLE s.inside RENAME TO other",
+        "ALTER TABLE s.inside RENAME COLUMN m TO other",
+        "ALTER TABLE s.inside SET SCHEMA public",
+        "ALTER SCHEMA s RENAME TO other",
+        "ALTER TYPE mood RENAME VALUE 'up' TO 'other'",
+        "CREATE OR REPLACE VIEW upper AS SELECT k FROM nearer",
+        "DROP VIEW upper",
+    ] {
+        let error = outside.batch_execute(statement).await.err().context(statement)?;
+        ensure!(error.code().is_some_and(|it| it.code() == "57014"), "{statement}: {error:?}");
+    }
+    cluster.0.links().heal();
+    let unchanged = "SELECT count(*) FROM app.s.inside, app.upper WHERE m = 'up'";
+    cluster.gateway(0)?.execute_retrying(unchanged).await?;
+    cluster.gateway(0)?.execute_retrying("ALTER TABLE app.s.inside RENAME TO other").await
+}
+
 /// Runs `script` in a demo, and returns its exit status and all that it has printed.
 async fn run_in_demo(flags: &str, limits: &str, script: &str) -> Result<(bool, String)> {
     let dir = tempfile::tempdir()?;

@@ -235,6 +235,13 @@ impl Draft {
         self.origins.get(&written.id()).is_none_or(|it| !written.has_same_definition(it))
     }
 
+    /// Returns the tables and sequences that a node which lacks the draft would reach under names
+    /// that have changed their meaning. `catalog` may be from before or after the commit.
+    pub fn rebound_data(&self, catalog: &CatalogData) -> BTreeSet<u64> {
+        let old = |id| self.origins.get(&id).cloned().or_else(|| catalog.descriptor(id));
+        catalog.rebound_data(self.changes().filter_map(|(id, new)| Some((old(id)?, new))))
+    }
+
     /// Lists the ids of the descriptors that the draft removes.
     pub fn removed(&self) -> impl Iterator<Item = u64> {
         self.changes().filter(|(_, descriptor)| descriptor.is_none()).map(|(id, _)| id)

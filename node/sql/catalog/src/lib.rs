@@ -37,6 +37,7 @@ pub mod partition;
 mod plan_needs;
 pub mod policy;
 pub mod prefixes;
+mod rebinding;
 mod references;
 mod region_zones;
 pub mod regions;

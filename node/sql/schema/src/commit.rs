@@ -40,6 +40,14 @@ impl TxnChanger<'_> {
                 Box::pin(self.lock_table(*table, LockMode::All)).await?;
             }
         }
+        let draft =
+            self.schema.allows_isolation().then(|| self.txn.state.lock().staged().draft.clone());
+        if let Some(draft) = draft.filter(|it| !it.is_empty()) {
+            let data = draft.rebound_data(&*self.txn.node.catalog().pin().await?);
+            if !data.is_empty() {
+                Box::pin(self.schema.wait_before_rebinding(&data)).await?;
+            }
+        }
         let mut loan = self.txn.loan.lock().await;
         let (loan, node) = (borrowed(&mut loan)?, &*self.txn.node);
         if self.txn.state.lock().staged().draft.is_empty() {
@@ -120,6 +128,10 @@ impl TxnChanger<'_> {
         if !staged.draft.is_empty() {
             // Logins use a node's cached catalog.
             drop(CatalogWait::new(node.catalog().version()).blockers(node).await);
+            if let Ok(catalog) = node.catalog().pin().await.map(|it| it.data()) {
+                let data = staged.draft.rebound_data(&catalog);
+                drop(Box::pin(self.schema.wait_after_rebinding(catalog.version(), data)).await);
+            }
         }
         drop(Box::pin(self.schema.place_new_tables(&staged.draft)).await);
         if !staged.dropped.is_empty() {

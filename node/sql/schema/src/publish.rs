@@ -1,5 +1,6 @@
 //! The two destinations of a schema change: the published catalog, or a transaction's draft.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -123,10 +124,42 @@ impl SchemaChanger {
                 .await
                 .map(|value| (value, Applied::Staged));
         }
-        let publishing = |_: &T, _| info.effects.mark_published();
-        let (value, version) =
-            self.change_unlocked(info.lock_timeout()?, decide, publishing).await?;
+        let (value, version) = self.publish_statement(info, decide).await?;
         Ok((value, Applied::Published(version)))
+    }
+
+    /// Publishes the change of a statement. If names change their meaning, it waits for the
+    /// isolated regions that serve their data: afterwards always, and before if it can tell.
+    async fn publish_statement<T>(
+        &self,
+        info: &SessionInfo,
+        mut decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
+    ) -> Result<(T, u64)> {
+        let mut has_waited = !self.allows_isolation();
+        loop {
+            let decide = |snapshot: &Snapshot, now| {
+                Ok(match decide(snapshot, now)? {
+                    Decision::Wait | Decision::WaitFor(_) => Decision::Wait,
+                    Decision::Done(value) => Decision::Done((Some(value), BTreeSet::new())),
+                    Decision::Publish(change, value) => {
+                        let data = Draft::of(&change.writes)?.rebound_data(snapshot);
+                        match has_waited || data.is_empty() {
+                            true => Decision::Publish(change, (Some(value), data)),
+                            false => Decision::Done((None, data)),
+                        }
+                    }
+                })
+            };
+            let publishing = |_: &_, _| info.effects.mark_published();
+            match self.change_unlocked(info.lock_timeout()?, decide, publishing).await? {
+                ((Some(value), data), version) => {
+                    Box::pin(self.wait_after_rebinding(version, data)).await?;
+                    return Ok((value, version));
+                }
+                ((None, data), _) => Box::pin(self.wait_before_rebinding(&data)).await?,
+            }
+            has_waited = true;
+        }
     }
 }
 

@@ -10,6 +10,7 @@
 //!
 //! A node in an isolated region runs statements after its record has expired. Only the fence stops
 //! them, so the wait lasts until every range has it, or until the time that the record allows.
+//! A rename waits for no statement otherwise, but does so while a node may be isolated.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,7 @@ use crdb_kv::{SendError, Txn};
 use crdb_liveness::{LivenessRecord, RECORD_VALIDITY};
 use crdb_proto::kv::FenceRequest;
 use crdb_proto::peer::CatalogUsersQuery;
-use crdb_settings::{CLUSTER_VERSION, Version};
+use crdb_settings::{CLUSTER_VERSION, ISOLATED_REGION_MAX_DURATION, Version};
 use crdb_sql_catalog::{LockMode, SchemaLock};
 use crdb_sql_runtime::kv::{Batch, sql};
 use crdb_sql_runtime::node::NodeRuntime;
@@ -108,7 +109,7 @@ impl CatalogWait {
                 if !matches!(error, SendError::Unavailable { .. } | SendError::Ambiguous { .. }) {
                     return sql(Err(error));
                 }
-                if node.clock.now() <= self.isolated_until {
+                if self.may_be_isolated(node) {
                     return Ok(Some(format!("an isolated region ({error})")));
                 }
                 // An unavailable range must not prevent DROP or TRUNCATE of its table.
@@ -149,6 +150,11 @@ impl CatalogWait {
         Ok(behind)
     }
 
+    /// Whether a node with an expired record may use an older version, as of the last check.
+    fn may_be_isolated(&self, node: &NodeRuntime) -> bool {
+        node.clock.now() <= self.isolated_until
+    }
+
     /// Like [`Self::blockers`], but never raises the fence.
     pub(super) async fn users(&mut self, node: &NodeRuntime) -> Result<Vec<String>> {
         let mut behind = self.read_liveness(node).await?;
@@ -184,6 +190,10 @@ impl CatalogWait {
 
     /// Waits, and fails with 55P03 after `schema_change_wait`.
     pub(super) async fn run(mut self, node: &NodeRuntime) -> Result<()> {
+        self.finish(node).await
+    }
+
+    async fn finish(&mut self, node: &NodeRuntime) -> Result<()> {
         let started = node.clock.wall_nanos();
         loop {
             let blockers = self.blockers(node).await?;
@@ -208,6 +218,51 @@ pub(super) fn waiting_error(blockers: &[String]) -> SqlError {
 }
 
 impl SchemaChanger {
+    /// Whether a rename should check for an isolated region before it takes effect.
+    pub(super) fn allows_isolation(&self) -> bool {
+        !self.node.settings.get(ISOLATED_REGION_MAX_DURATION).is_zero()
+    }
+
+    /// Waits, before a rename, while an isolated region may serve some of `data`.
+    pub(super) async fn wait_before_rebinding(&self, data: &BTreeSet<u64>) -> Result<()> {
+        let node = &*self.node;
+        let started = node.clock.wall_nanos();
+        // Every version passes this fence, so it only shows that the ranges are on this side.
+        let mut probe = CatalogWait::new(1).users_of(data.iter().copied());
+        // If the links have only just failed, the records expire during this.
+        probe.raise_fence(node, Bytes::new()).await?;
+        loop {
+            let mut all = CatalogWait::new(u64::MAX);
+            all.read_liveness(node).await?;
+            probe.isolated_until = all.isolated_until;
+            if !probe.may_be_isolated(node) {
+                return Ok(());
+            }
+            let Some(blocker) = probe.raise_fence(node, Bytes::new()).await? else { return Ok(()) };
+            if node.catalog().elapsed_since(started) > node.limits.schema_change_wait {
+                return Err(waiting_error(&[blocker]).with_hint("Nothing has been changed."));
+            }
+            node.catalog().pause(started).await;
+        }
+    }
+
+    /// Waits until no isolated node reaches `data` by the names from before `version`.
+    pub(super) async fn wait_after_rebinding(
+        &self,
+        version: u64,
+        data: BTreeSet<u64>,
+    ) -> Result<()> {
+        if data.is_empty() {
+            return Ok(());
+        }
+        let mut nodes = CatalogWait::new(version);
+        nodes.finish(&self.node).await?;
+        if nodes.may_be_isolated(&self.node) {
+            CatalogWait::new(version).users_of(data).run(&self.node).await?;
+        }
+        Ok(())
+    }
+
     /// Makes all nodes apply the zone configurations of `version` without waiting for their poll.
     pub async fn announce_zones(&self, version: u64) {
         if let Some(peers) = self.node.peers() {
