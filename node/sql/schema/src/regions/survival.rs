@@ -132,8 +132,16 @@ impl SchemaChanger {
                 ) => *database == desc.name,
                 Some(ZoneName::Range(_)) | None => system.contains(&zone.zone_id),
             });
+            let zones = Vec::from_iter(zones.map(|(_, zone)| zone));
             let mut problems = missing(&catalog, &topology, regions, regions.names());
-            problems.extend(risks(regions, zones.map(|(_, zone)| zone)));
+            problems.extend(risks(regions, zones.iter().copied()));
+            // After a change of the home, the old replicas survive the same failures.
+            let own = zones.iter().filter(|it| !system.contains(&it.zone_id));
+            let misplaced: u64 =
+                own.filter_map(|it| it.ranges).map(|it| it.constraint_violations).sum();
+            if problems.is_empty() && misplaced > 0 {
+                problems.push(format!("{misplaced} ranges have not reached their regions"));
+            }
             DatabaseSurvival {
                 database: desc.name.clone(),
                 goal: regions.survival_goal(),
