@@ -42,6 +42,7 @@ pub(crate) fn describe(
             spans,
             zones,
             survival_goal: _,
+            other_spans: _,
         } = object;
         let mut it = ObjectDistribution {
             kind: kind_name(kind).to_owned(),

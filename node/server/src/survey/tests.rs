@@ -61,6 +61,7 @@ fn survey(up: &[u32], hints: &[RangeDescriptor]) -> Survey {
 fn table(table_id: u64) -> InventoryObject {
     InventoryObject {
         survival_goal: None,
+        other_spans: Vec::new(),
         kind: ObjectKind::Table,
         database: "d".to_owned(),
         schema: "public".to_owned(),
@@ -223,6 +224,8 @@ fn what_if_answers_for_each_database_with_a_survival_goal() {
         let database = |survival_goal| InventoryObject {
             kind: ObjectKind::Database,
             survival_goal,
+            spans: Vec::new(),
+            other_spans: table(101).spans,
             ..table(101)
         };
         let objects = vec![database(Some("zone")), database(None)];

@@ -69,7 +69,9 @@ pub(crate) fn predict(
     let system = Span::new(layout::KEY_MIN, layout::tables_span().start);
     let databases = objects.iter().filter_map(|it| {
         let survival_goal = it.survival_goal?.to_owned();
-        let impact = Some(impact_on(&[std::slice::from_ref(&system), &it.spans].concat()));
+        let mut spans = [std::slice::from_ref(&system), &it.spans, &it.other_spans].concat();
+        spans.sort();
+        let impact = Some(impact_on(&spans));
         Some(DatabaseImpact { name: it.name.clone(), survival_goal, impact })
     });
     let databases = databases.collect();

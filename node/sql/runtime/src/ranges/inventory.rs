@@ -44,6 +44,8 @@ pub struct InventoryObject {
     pub zones: Vec<String>,
     /// The survival goal of a multi-region database.
     pub survival_goal: Option<&'static str>,
+    /// The sorted spans that such a database needs besides: hidden tables, and sequences.
+    pub other_spans: Vec<Span>,
 }
 
 /// A user's view of the cached catalog.
@@ -76,7 +78,13 @@ impl Inventory {
                 continue;
             }
             spans.sort();
+            let hidden =
+                catalog.tables(database.id).map(|it| it.id).filter(|it| !self.rights.sees(*it));
+            let others = hidden.chain(catalog.sequences(database.id).map(|it| it.id));
+            let mut other_spans = Vec::from_iter(others.map(layout::table_span));
+            other_spans.sort();
             all.push(InventoryObject {
+                other_spans,
                 kind: ObjectKind::Database,
                 database: database.name.clone(),
                 schema: String::new(),
@@ -118,6 +126,7 @@ impl Inventory {
             spans: vec![layout::table_span(id)],
             zones,
             survival_goal: None,
+            other_spans: Vec::new(),
         })
     }
 
