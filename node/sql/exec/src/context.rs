@@ -164,10 +164,12 @@ impl<'a> ExecCtx<'a> {
         self.nesting.take().map(|it| it.deferred).unwrap_or_default()
     }
 
-    /// Moves the memory account and the nesting state to a nested statement, or back.
+    /// Moves the memory account, the nesting state and the spill guard to a nested statement, or
+    /// back.
     pub(super) fn swap_shared_state(&mut self, nested: &mut ExecCtx<'_>) {
         std::mem::swap(&mut self.account, &mut nested.account);
         std::mem::swap(&mut self.nesting, &mut nested.nesting);
+        std::mem::swap(&mut self.has_foreign_rows, &mut nested.has_foreign_rows);
     }
 
     /// Returns the context for evaluating expressions.

@@ -153,6 +153,10 @@ async fn lock_existing_rows(
             found.insert((Some(at), part), Arc::new(decoder.decode(key, &value)?));
         }
     }
+    if !plan.foreign_spans.is_empty() {
+        let is_foreign = |key: Key| plan.foreign_spans.iter().any(|it| it.contains_key(&key));
+        ctx.has_foreign_rows |= found.values().any(|row| is_foreign(encode_row_key(table, row)));
+    }
     if ctx.staged.is_some() {
         found.retain(|_, row| !ctx.has_staged_change(&encode_row_key(table, row)));
     }

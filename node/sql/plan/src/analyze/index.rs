@@ -235,12 +235,18 @@ impl Analyzer<'_> {
             scan.local_spans = self.local_spans(table).into();
         }
         scan.is_remote = self.is_remote(table);
-        if let Some(regions) = self.snapshot.regions(table.database) {
-            let gateway = self.info.env.node.region.as_deref();
-            scan.foreign_spans = regions.spans_barred_from(table, gateway).into();
+        if self.snapshot.regions(table.database).is_some() {
+            scan.foreign_spans = self.foreign_spans(table).into();
             scan.computed_region = self.computed_region(table)?.map(Arc::new);
         }
         Ok(scan)
+    }
+
+    /// Returns the sorted spans of `table` whose rows the gateway must not store.
+    pub(super) fn foreign_spans(&self, table: &Arc<TableDesc>) -> Vec<crdb_keys::Span> {
+        let (regions, gateway) =
+            (self.snapshot.regions(table.database), &self.info.env.node.region);
+        regions.map(|it| it.spans_barred_from(table, gateway.as_deref())).unwrap_or_default()
     }
 
     /// Moves the hint of `scan` to the primary index, if the predicate of the hinted index counts

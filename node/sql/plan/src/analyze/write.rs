@@ -242,6 +242,7 @@ impl Analyzer<'_> {
         // Last, because ON CONFLICT and RETURNING may add subqueries.
         let query = self.finish(query)?;
         let plan = InsertPlan {
+            foreign_spans: self.foreign_spans(&table),
             table,
             rules,
             query,

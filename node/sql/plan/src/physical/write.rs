@@ -33,6 +33,8 @@ pub enum Conflict {
 /// The plan of an INSERT or UPSERT.
 #[derive(Clone, Debug)]
 pub struct InsertPlan {
+    /// The spans whose rows must not spill to the gateway's disk, if a conflict reads them.
+    pub foreign_spans: Vec<crdb_keys::Span>,
     pub table: Arc<TableDesc>,
     pub rules: WriteRules,
     pub query: QueryPlan,
