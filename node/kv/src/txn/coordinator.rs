@@ -202,6 +202,7 @@ impl Txn {
     /// waiting or going to the leaseholder. `None` ends that.
     pub fn set_staleness_bound(&mut self, bound: Option<StalenessBound>) {
         self.staleness_bound = bound;
+        self.prefetches.clear();
     }
 
     /// Returns the timestamp at which to repeat the transaction after [`TxnError::NotResolved`].

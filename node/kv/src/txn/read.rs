@@ -257,6 +257,11 @@ impl Txn {
                 }
                 SendError::ReadUncertain { existing, .. }
                 | SendError::WriteTooOld { existing, .. } => *existing,
+                SendError::LockConflict { .. }
+                    if let Some(bound) = self.staleness_bound.filter(|it| it.nearest_only) =>
+                {
+                    return Err(TxnError::NotResolved { resolved: bound.oldest.prev() });
+                }
                 // A retry would read at the same timestamp.
                 SendError::ReadBelowThreshold { threshold } if self.options.as_of.is_some() => {
                     return Err(TxnError::ReadBelowThreshold { threshold: *threshold });
@@ -279,6 +284,11 @@ impl Txn {
             Some(request::Kind::Scan(scan)) => self.refresher.has_read(&scan.start, &scan.end),
             _ => false,
         })
+    }
+
+    /// Whether reads must wait for no writer, even if the nearest replica is the leaseholder.
+    fn is_nearest_only(&self) -> bool {
+        self.staleness_bound.is_some_and(|bound| bound.nearest_only)
     }
 
     pub(super) fn read_header(&self, requests: &[Request], options: ReadOptions) -> BatchHeader {
@@ -307,10 +317,15 @@ impl Txn {
             uncertainty_limit: uncertainty_limit.map(Into::into),
             observed: historical.is_none().then(|| observed().into()),
             can_forward_read_timestamp: historical.is_none() && self.unread,
-            wait_policy: options.wait_policy.into(),
+            wait_policy: if self.is_nearest_only() {
+                WaitPolicy::WaitError
+            } else {
+                options.wait_policy
+            }
+            .into(),
             routing: routing.into(),
             min_read_timestamp: self.staleness_bound.map(|bound| bound.oldest.into()),
-            nearest_only: self.staleness_bound.is_some_and(|bound| bound.nearest_only),
+            nearest_only: self.is_nearest_only(),
             lock_timeout_ms: millis(options.lock_timeout),
             budget_bytes: options.budget_bytes,
             catalog_version: if historical.is_some() { 0 } else { self.catalog.newest() },

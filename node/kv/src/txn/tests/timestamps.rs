@@ -69,3 +69,17 @@ async fn a_first_read_offers_the_present_and_not_the_start_of_its_transaction() 
     value(&mut txn, "k").await.unwrap();
     assert!(spy.last.lock().observed.map(Timestamp::from) > Some(present));
 }
+
+#[tokio::test]
+async fn a_read_with_nearest_only_waits_for_no_writer_at_the_leaseholder() {
+    let client = client();
+    let mut writer = client.begin(TxnOptions::default());
+    writer.put(key("k"), "1".into()).unwrap();
+    writer.flush().await.unwrap();
+    let oldest = client.clock().now();
+    let as_of = Some(AsOf { timestamp: oldest, nearest: true });
+    let mut reader = client.begin(TxnOptions { as_of, ..TxnOptions::default() });
+    reader.set_staleness_bound(Some(StalenessBound { oldest, nearest_only: true }));
+    let error = value(&mut reader, "k").await.unwrap_err();
+    assert!(matches!(error, TxnError::NotResolved { resolved } if resolved < oldest), "{error}");
+}
