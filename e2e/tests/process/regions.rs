@@ -80,6 +80,8 @@ async fn no_name_changes_its_meaning_while_an_isolated_region_serves_its_data() 
         "CREATE TYPE mood AS ENUM ('up')",
         "CREATE TABLE s.inside (k INT PRIMARY KEY, m mood) LOCALITY REGIONAL BY TABLE IN europe",
         "CREATE TABLE near (k INT PRIMARY KEY)",
+        "CREATE TABLE child (k INT CONSTRAINT fk REFERENCES s.inside) LOCALITY REGIONAL IN europe",
+        "CREATE SEQUENCE ids",
         "CREATE VIEW lower AS SELECT k FROM s.inside",
         "CREATE VIEW upper AS SELECT k FROM lower",
     ] {
@@ -90,7 +92,11 @@ async fn no_name_changes_its_meaning_while_an_isolated_region_serves_its_data() 
     cluster.isolate(2);
     // This returns once the records of the region have expired.
     cluster.gateway(0)?.execute_retrying("CREATE TABLE IF NOT EXISTS app.late (k INT)").await?;
+    outside.batch_execute("RESET CLUSTER SETTING server.isolated_region.max_duration").await?;
     outside.batch_execute("ALTER TABLE near RENAME TO nearer").await?;
+    let drawn = cluster.connect(2).await?.batch_execute("SELECT nextval('ids')").await;
+    let error = format!("{:?}", drawn.err().context("an isolated node drew a value")?);
+    ensure!(error.contains("this node is cut off"), "{error}");
     outside.batch_execute("SET statement_timeout = '1s'").await?;
     for statement in [
         "ALTER TABLE s.inside RENAME TO other",
@@ -100,6 +106,7 @@ async fn no_name_changes_its_meaning_while_an_isolated_region_serves_its_data() 
         "ALTER TYPE mood RENAME VALUE 'up' TO 'other'",
         "CREATE OR REPLACE VIEW upper AS SELECT k FROM nearer",
         "DROP VIEW upper",
+        "ALTER TABLE child DROP CONSTRAINT fk",
     ] {
         let error = outside.batch_execute(statement).await.err().context(statement)?;
         ensure!(error.code().is_some_and(|it| it.code() == "57014"), "{statement}: {error:?}");
@@ -146,7 +153,11 @@ async fn a_gateway_spills_no_row_that_is_confined_to_other_regions() -> Result<(
          CREATE TABLE one (k INT PRIMARY KEY, v TEXT) LOCALITY REGIONAL BY TABLE IN eu;
          INSERT INTO one VALUES (1, 'eu');
          {}\nSELECT 'foreign';\n{}
-         EXPLAIN ANALYZE SELECT v || g FROM one, generate_series(1, 500) AS g WHERE k = 1 ORDER BY 1;\n",
+         EXPLAIN ANALYZE SELECT v || g FROM one, generate_series(1, 500) AS g WHERE k = 1 ORDER BY 1;
+         EXPLAIN ANALYZE WITH u AS (INSERT INTO one VALUES (1) ON CONFLICT (k) DO UPDATE SET v = one.v RETURNING v)
+             SELECT v || g FROM u, generate_series(1, 500) AS g ORDER BY 1;
+         EXPLAIN ANALYZE SELECT crdb_internal.execute('TABLE one')::TEXT || g
+             FROM generate_series(1, 500) AS g ORDER BY 1;\n",
         sort("us"),
         sort("eu")
     );

@@ -32,7 +32,7 @@ pub struct Draft {
 }
 
 /// Returns the weakest lock under which statements that still know `old` stay correct.
-fn table_lock(old: &TableDesc, new: &TableDesc) -> LockMode {
+pub(super) fn table_lock(old: &TableDesc, new: &TableDesc) -> LockMode {
     let mut rest = TableDesc {
         acl: old.acl.clone(),
         modified: old.modified,

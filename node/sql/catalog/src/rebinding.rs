@@ -1,8 +1,9 @@
-//! The changes that give a name another meaning, and the data that the old meaning leads to.
+//! The changes that give a name another meaning in one step, and the data that the old meaning leads to.
 
 use std::collections::BTreeSet;
 
-use super::{CatalogData, Descriptor, TableDesc};
+use super::draft::table_lock;
+use super::{CatalogData, DescState, Descriptor, LockMode, TableDesc};
 
 /// Whether a statement that names `old` or its columns may mean something else in `new`.
 fn is_rebound(old: &TableDesc, new: &TableDesc) -> bool {
@@ -12,6 +13,10 @@ fn is_rebound(old: &TableDesc, new: &TableDesc) -> bool {
     (&old.name, old.schema, old.database) != (&new.name, new.schema, new.database)
         || old.view != new.view
         || old.columns.iter().any(is_renamed)
+        // A change in several steps waits for the users of its table anyway.
+        || new.state == DescState::Public
+            && new.elements.job.is_none()
+            && table_lock(old, new) != LockMode::Changes
 }
 
 impl CatalogData {
@@ -31,6 +36,7 @@ impl CatalogData {
                 Some(view) => view.read_relations().collect(),
                 None => Vec::from_iter(new.map(|_| old.id)),
             },
+            (D::Sequence(old), None) => vec![old.id],
             (D::Sequence(old), Some(D::Sequence(new)))
                 if (&old.name, old.schema()) != (&new.name, new.schema()) =>
             {

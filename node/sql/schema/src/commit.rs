@@ -40,11 +40,10 @@ impl TxnChanger<'_> {
                 Box::pin(self.lock_table(*table, LockMode::All)).await?;
             }
         }
-        let draft =
-            self.schema.allows_isolation().then(|| self.txn.state.lock().staged().draft.clone());
-        if let Some(draft) = draft.filter(|it| !it.is_empty()) {
-            let data = draft.rebound_data(&*self.txn.node.catalog().pin().await?);
-            if !data.is_empty() {
+        if !self.txn.state.lock().staged().draft.is_empty() {
+            let catalog = self.txn.node.catalog().pin().await?.data();
+            let data = self.txn.state.lock().staged().draft.rebound_data(&catalog);
+            if !data.is_empty() && Box::pin(self.schema.allows_isolation()).await? {
                 Box::pin(self.schema.wait_before_rebinding(&data)).await?;
             }
         }

@@ -135,7 +135,7 @@ impl SchemaChanger {
         info: &SessionInfo,
         mut decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
     ) -> Result<(T, u64)> {
-        let mut has_waited = !self.allows_isolation();
+        let mut has_waited = !Box::pin(self.allows_isolation()).await?;
         loop {
             let decide = |snapshot: &Snapshot, now| {
                 Ok(match decide(snapshot, now)? {

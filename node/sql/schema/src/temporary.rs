@@ -5,16 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use crdb_keys::{NodeId, layout};
-use crdb_liveness::LivenessRecord;
+use crdb_keys::NodeId;
 use crdb_settings::Version;
 use crdb_sql_catalog::acl::TEMPORARY;
 use crdb_sql_catalog::{Access, Acl, OnCommit, SchemaDesc};
 use crdb_sql_plan::analyze::resolve_database;
 use crdb_sql_runtime::activity::node_of;
 use crdb_sql_runtime::context::SessionInfo;
-use crdb_sql_runtime::kv::{Batch, sql};
-use crdb_value::{Result, SqlError, SqlState};
+use crdb_value::Result;
 
 use super::SchemaChanger;
 use super::table_edits::TableEdits;
@@ -104,17 +102,10 @@ impl SchemaChanger {
 
     /// Lists the nodes whose liveness records have not been expired for `temporary_schema_grace`.
     async fn recently_alive(&self) -> Result<BTreeSet<NodeId>> {
-        let mut batch = Batch::new();
-        batch.scan(&layout::liveness_record_span(), 0, 0, false);
-        let rows = sql(self.node.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
+        let records = crate::wait::liveness_records(&self.node).await?;
         let (now, grace) =
             (self.node.clock.now(), crdb_keys::nanos(self.node.limits.temporary_schema_grace));
-        let mut alive = BTreeSet::new();
-        for row in rows {
-            let record = LivenessRecord::decode(&row.value)
-                .map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))?;
-            alive.extend((now <= record.serves_until().add_nanos(grace)).then_some(record.node));
-        }
-        Ok(alive)
+        let alive = records.iter().filter(|it| now <= it.serves_until().add_nanos(grace));
+        Ok(alive.map(|it| it.node).collect())
     }
 }

@@ -20,7 +20,7 @@ use crdb_kv::{SendError, Txn};
 use crdb_liveness::{LivenessRecord, RECORD_VALIDITY};
 use crdb_proto::kv::FenceRequest;
 use crdb_proto::peer::CatalogUsersQuery;
-use crdb_settings::{CLUSTER_VERSION, ISOLATED_REGION_MAX_DURATION, Version};
+use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_sql_catalog::{LockMode, SchemaLock};
 use crdb_sql_runtime::kv::{Batch, sql};
 use crdb_sql_runtime::node::NodeRuntime;
@@ -127,15 +127,11 @@ impl CatalogWait {
     /// Lists the nodes whose liveness records show an older version in use. A node is ignored once
     /// its record has been expired for longer than the maximum clock offset.
     async fn read_liveness(&mut self, node: &NodeRuntime) -> Result<Vec<NodeId>> {
-        let mut batch = Batch::new();
-        batch.scan(&layout::liveness_record_span(), 0, 0, false);
-        let rows = sql(node.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
+        let records = liveness_records(node).await?;
         let (now, offset) = (node.clock.now(), crdb_keys::nanos(node.clock.max_offset()));
         let mut behind = Vec::new();
         (self.floor, self.isolated_until) = (self.query.version, Timestamp::ZERO);
-        for row in rows {
-            let record = LivenessRecord::decode(&row.value)
-                .map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))?;
+        for record in records {
             if record.min_catalog_version_in_use >= self.query.version {
                 continue;
             }
@@ -211,6 +207,16 @@ impl CatalogWait {
     }
 }
 
+/// Reads the liveness records of all nodes.
+pub(super) async fn liveness_records(node: &NodeRuntime) -> Result<Vec<LivenessRecord>> {
+    let mut batch = Batch::new();
+    batch.scan(&layout::liveness_record_span(), 0, 0, false);
+    let rows = sql(node.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
+    let records = rows.iter().map(|row| LivenessRecord::decode(&row.value));
+    let records = records.collect::<std::result::Result<_, _>>();
+    records.map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))
+}
+
 /// Returns the error for a schema change that timed out waiting for `blockers`.
 pub(super) fn waiting_error(blockers: &[String]) -> SqlError {
     let message = format!("schema change is waiting for {}", blockers.join(", "));
@@ -218,9 +224,11 @@ pub(super) fn waiting_error(blockers: &[String]) -> SqlError {
 }
 
 impl SchemaChanger {
-    /// Whether a rename should check for an isolated region before it takes effect.
-    pub(super) fn allows_isolation(&self) -> bool {
-        !self.node.settings.get(ISOLATED_REGION_MAX_DURATION).is_zero()
+    /// Whether some node may serve after its record has expired. An isolated one has not seen a
+    /// lower setting.
+    pub(super) async fn allows_isolation(&self) -> Result<bool> {
+        let (records, now) = (liveness_records(&self.node).await?, self.node.clock.now());
+        Ok(records.iter().any(|it| !it.isolation.is_zero() && now <= it.serves_until()))
     }
 
     /// Waits, before a rename, while an isolated region may serve some of `data`.

@@ -153,7 +153,7 @@ impl Catalog {
 
     /// Returns the current snapshot if the liveness record has expired, and the node serves as part
     /// of an isolated region.
-    fn isolated_snapshot(&self) -> Option<Arc<Snapshot>> {
+    pub(crate) fn isolated_snapshot(&self) -> Option<Arc<Snapshot>> {
         let has_expired = self.clock.wall_nanos() >= self.state.lock().expiration.wall_nanos;
         self.leased_snapshot().filter(|_| has_expired)
     }

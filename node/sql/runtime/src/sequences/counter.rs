@@ -102,9 +102,25 @@ pub fn decode_counter(stored: Option<&[u8]>) -> Result<i128> {
 }
 
 impl NodeRuntime {
+    /// Fails in an isolated region that the sequence is not at home in. The majority may have
+    /// replaced its counter, and no fence stops the old one's use when the link returns.
+    fn check_counter_is_current(&self, sequence: &SequenceDesc) -> Result<()> {
+        let Some(catalog) = self.catalog().isolated_snapshot() else { return Ok(()) };
+        let regions = catalog.regions(sequence.database).filter(|it| !it.survives_region);
+        let home = regions.map(|it| &it.primary);
+        if home.is_some() && home == self.env.region.as_ref() {
+            return Ok(());
+        }
+        let needed = home.map_or("other regions".to_owned(), |it| format!("region \"{it}\""));
+        let message =
+            format!("sequence \"{}\" needs {needed}, and this node is cut off", sequence.name);
+        Err(SqlError::new(SqlState::CANNOT_CONNECT_NOW, message))
+    }
+
     /// Allocates between one and `count` values. A request with an unknown outcome is sent again,
     /// which can only leave a gap.
     pub(super) async fn allocate_values(&self, sequence: &SequenceDesc, count: u64) -> Result<Run> {
+        self.check_counter_is_current(sequence)?;
         let count = count.min(i64::MAX.unsigned_abs() / sequence.increment.unsigned_abs()).max(1);
         let delta = sequence.increment.saturating_mul(count.cast_signed());
         let mut sends = 0;
@@ -175,6 +191,7 @@ impl NodeRuntime {
             );
             return Err(SqlError::new(SqlState("22003"), message));
         }
+        self.check_counter_is_current(sequence)?;
         let before = counter_for(sequence, i128::from(value) - i128::from(sequence.increment))?;
         let counter = if is_called { counter_for(sequence, value.into())? } else { before.clone() };
         let mut batch = Batch::new();
