@@ -282,6 +282,12 @@ impl SpanConfigs {
         Some(Span::new(start, end.unwrap_or(table.end)))
     }
 
+    /// Whether some key of `span` is confined.
+    #[must_use]
+    pub fn confines_any(&self, span: &Span) -> bool {
+        self.has_confinement && self.within(span).any(|it| Self::confines(&self.first, it))
+    }
+
     /// Whether `key` is not confined, or to the same stores as `place`.
     #[must_use]
     pub fn may_store_at(&self, place: &[u8], key: &[u8]) -> bool {

@@ -21,6 +21,14 @@ pub struct ReadSummary {
     pub spans: Vec<SpanRead>,
 }
 
+impl ReadSummary {
+    /// Covers the reads of spans by the low-water mark, which leaves no key in clear text.
+    pub fn drop_spans(&mut self) {
+        let all = self.spans.drain(..).filter_map(|it| it.timestamp).chain(self.low_water);
+        self.low_water = all.map(Timestamp::from).max().map(Into::into);
+    }
+}
+
 /// The latest read of a key.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct PointRead {

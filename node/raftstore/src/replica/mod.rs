@@ -39,6 +39,7 @@ mod backoff;
 mod catch_up;
 mod change;
 mod close;
+mod confinement;
 mod consistency;
 mod count;
 mod ctx;

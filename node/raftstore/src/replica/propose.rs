@@ -172,6 +172,7 @@ impl<E: Engine> Replica<E> {
         mut kind: Kind,
     ) -> Option<Command> {
         let closed = close(&self.handle, ctx, self.is_lead_settled()).map(Into::into);
+        self.drop_absent_keys(ctx, &mut kind);
         if let Kind::Split(split) = &mut kind {
             // The right side must also inherit timestamps closed since the split was evaluated,
             // including by this command.
