@@ -187,6 +187,15 @@ async fn no_key_of_a_confined_row_reaches_another_region() -> Result<()> {
     ] {
         client.batch_execute(statements).await.context(statements)?;
     }
+    // A failed job stores its error.
+    let cast = "ALTER TABLE w ALTER COLUMN v TYPE INT USING v::INT";
+    let error = client.batch_execute(cast).await.err().context(cast)?;
+    ensure!(format!("{error:?}").contains("value-of-east"), "{error:?}");
+    // A split hands over the reads and locks that the other partitions have served.
+    client.batch_execute("SELECT * FROM t WHERE k LIKE 'key-of-europe%'").await?;
+    client.batch_execute("BEGIN; INSERT INTO t VALUES ('key-of-europe, locked')").await?;
+    cluster.connect(2).await?.batch_execute("ALTER TABLE t SPLIT AT VALUES ('west', 'a')").await?;
+    client.batch_execute("COMMIT").await?;
     for (at, region) in REGIONS.into_iter().enumerate() {
         let mut grep = tokio::process::Command::new("grep");
         let stores = nodes_of(at).filter_map(|n| cluster.0.nodes().get(n)).map(|it| &it.store);

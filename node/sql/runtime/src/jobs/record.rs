@@ -127,6 +127,15 @@ impl DroppedKeys {
     }
 }
 
+/// Returns the message of `error`. That of a data exception loses the value that it quotes.
+fn without_values(error: &SqlError) -> String {
+    let quoted = error.message.split_once('"').filter(|_| error.code.as_str().starts_with("22"));
+    match quoted.and_then(|(before, rest)| Some((before, rest.rsplit_once('"')?.1))) {
+        Some((before, after)) => format!("{before}\"...\"{after}"),
+        None => error.message.clone(),
+    }
+}
+
 /// An error without its detail, which may quote a row that must not leave its region.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct JobError {
@@ -240,8 +249,7 @@ impl JobRecord {
         let fields = error.fields();
         self.error.get_or_insert_with(|| JobError {
             code: error.code.as_str().to_owned(),
-            message: error.message.clone(),
-
+            message: without_values(error),
             hint: fields.hint,
             table: fields.table,
             constraint: fields.constraint,
