@@ -139,6 +139,8 @@ crdb_settings::limits! {
         pub recovery_scan_rows: u64 = 1_000, min 1;
         /// Delay before the server retries writing a meta entry or its node descriptor.
         pub own_write_retry: Duration = Duration::from_millis(100), min Duration::from_millis(10);
+        /// Meta entries that a node writes at a time.
+        pub parallel_meta_writes: usize = 64, min 1;
         /// Attempts at a membership change before the call fails. Each can lose a race with a
         /// heartbeat.
         pub membership_attempts: usize = 20, min 5;

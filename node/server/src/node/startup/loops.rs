@@ -73,8 +73,9 @@ pub(super) fn spawn_store_thread(
     let (meta, lookups) = (Arc::<MetaBacklog>::default(), Arc::<LookupBacklog>::default());
     let writer = MetaWriter {
         backlog: Arc::clone(&meta),
-        sender: Arc::clone(&member.sender),
+        sender: Arc::clone(&member.sender) as _,
         retry_delay: process.limits().own_write_retry,
+        concurrency: process.limits().parallel_meta_writes,
     };
     process.tasks.spawn_critical("meta writer", writer.run());
     let check = RemovedReplicaCheck {

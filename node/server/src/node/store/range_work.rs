@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_keys::Key;
-use crdb_kv::DistSender;
+use crdb_kv::{DistSender, Sender};
 use crdb_proto::kv::RangeDescriptor;
 use crdb_raftstore::Input;
+use futures::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::debug;
@@ -67,25 +68,34 @@ impl<T> RangeBacklog<T> {
 /// unless a newer descriptor of the range has replaced it.
 pub(crate) struct MetaWriter {
     pub(crate) backlog: Arc<MetaBacklog>,
-    pub(crate) sender: Arc<DistSender>,
+    pub(crate) sender: Arc<dyn Sender>,
     pub(crate) retry_delay: Duration,
+    /// The writes in flight. Each takes several round trips, which may cross regions.
+    pub(crate) concurrency: usize,
 }
 
 impl MetaWriter {
     pub(crate) async fn run(self) {
         loop {
-            let mut failed = false;
-            for descriptor in self.backlog.take().await.into_values() {
-                if let Err(error) = crdb_kv::update_meta(self.sender.as_ref(), &descriptor).await {
-                    debug!(%error, range = descriptor.range_id, "meta entry not written yet");
-                    failed = true;
-                    self.backlog.push_newest(descriptor);
-                }
-            }
-            if failed {
+            let mut ranges = Vec::from_iter(self.backlog.take().await.into_values());
+            // The write of a new entry conflicts with those of later keys that arrive before it.
+            ranges.sort_by(|a, b| a.start_key.cmp(&b.start_key));
+            let writes = stream::iter(ranges).map(|it| self.write(it));
+            let written: Vec<bool> = writes.buffer_unordered(self.concurrency).collect().await;
+            if !written.contains(&true) {
                 tokio::time::sleep(self.retry_delay).await;
             }
         }
+    }
+
+    /// Writes one entry, or else queues it again and returns false.
+    async fn write(&self, descriptor: RangeDescriptor) -> bool {
+        let Err(error) = crdb_kv::update_meta(self.sender.as_ref(), &descriptor).await else {
+            return true;
+        };
+        debug!(%error, range = descriptor.range_id, "meta entry not written yet");
+        self.backlog.push_newest(descriptor);
+        false
     }
 }
 
@@ -106,6 +116,60 @@ impl RemovedReplicaCheck {
                     Err(error) => debug!(%error, range, "descriptor lookup failed; will retry"),
                 }
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_keys::layout;
+    use crdb_kv::SendError;
+    use crdb_kv::local::LocalSender;
+    use crdb_proto::kv::{BatchRequest, BatchResponse};
+    use futures::future::BoxFuture;
+
+    use super::*;
+    use crate::clock::hybrid;
+    use crate::node::own_batch::OwnBatch;
+
+    /// A sender whose requests take 150 ms of the paused clock.
+    struct Far(LocalSender);
+
+    impl Sender for Far {
+        fn send(&self, batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>> {
+            Box::pin(async move {
+                tokio::time::sleep(Duration::from_millis(150)).await;
+                self.0.send(batch).await
+            })
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hundred_splits_reach_a_far_meta_range_before_a_lookup_times_out() {
+        let (backlog, local) =
+            (Arc::<MetaBacklog>::default(), LocalSender::new(hybrid(Duration::ZERO)));
+        let bound = |id| Key::from(layout::table_prefix(id));
+        for id in 100..200 {
+            let (start_key, end_key) = (bound(id), bound(id + 1));
+            backlog.push_newest(RangeDescriptor {
+                range_id: id,
+                start_key,
+                end_key,
+                generation: 1,
+                ..<_>::default()
+            });
+        }
+        let sender = Arc::new(Far(local.clone()));
+        let writer = MetaWriter {
+            backlog,
+            sender,
+            retry_delay: Duration::from_millis(100),
+            concurrency: 64,
+        };
+        drop(tokio::time::timeout(Duration::from_secs(5), writer.run()).await);
+        for id in 101..=200 {
+            let read = OwnBatch::default().get(layout::meta_key(&bound(id))).send(&local).await;
+            assert!(read.unwrap().value(0).is_some(), "{id}");
         }
     }
 }
