@@ -1,4 +1,4 @@
-//! The changes that give a name another meaning in one step, and the data that the old meaning leads to.
+//! The changes that give a name another meaning in one step, and the data behind the old meaning.
 
 use std::collections::BTreeSet;
 

@@ -45,7 +45,6 @@ pub use pins::TablePin;
 use pins::VersionPins;
 pub use snapshot::{PRIVATE_VERSION, Snapshot};
 
-use crate::jobs::is_transient;
 use crate::kv::{Batch, Kv, Reply, sql};
 use crate::timer::Timer;
 
@@ -356,7 +355,8 @@ impl Catalog {
         self.read_at(as_of).await.or_else(|error| {
             // An isolated region has had one version since it last read the catalog. The read
             // comes first, because the link may be back before the node has noticed.
-            let isolated = self.isolated_snapshot().filter(|_| is_transient(&error));
+            let isolated =
+                self.isolated_snapshot().filter(|_| error.code == SqlState::CANNOT_CONNECT_NOW);
             isolated.and_then(|it| self.history.find_since(&it, as_of.timestamp)).ok_or(error)
         })
     }
