@@ -402,6 +402,12 @@ impl<E: Engine> Evaluation<E> {
         if let Some(request) = admin::of(&self.request) {
             let at = (chosen.write, chosen.lease_sequence);
             let outcome = admin::evaluate(&self.store, &replica, snapshot, request, at, now);
+            // A status takes no latch, so a split may have moved its key to another range.
+            if matches!(request, kv::request::Kind::RangeStatus(_))
+                && let Err(response) = self.check_bounds(&replica)
+            {
+                return Progress::Done(response);
+            }
             return self.run_admin(guards, chosen, outcome);
         }
         let outdated = replica.fence.check(&self.request);

@@ -1,15 +1,16 @@
 //! Tests of splits under crashes and message loss.
 
 use std::ops::ControlFlow;
+use std::task::Waker;
 use std::time::Duration;
 
 use crdb_keys::layout::{self, RangeLocal, range_local_key};
 use crdb_keys::{RangeId, Span, StoreId};
 use crdb_proto::kv::{RangeDescriptor, request};
-use crdb_raftstore::{ReplicaChange, StoreConfig};
+use crdb_raftstore::{Progress, ReplicaChange, StoreConfig, YieldPoint};
 use crdb_storage::{Family, Reader as _, mvcc};
 
-use crate::cluster::{Cluster, batch, change, get, key, outcome, put, split};
+use crate::cluster::{Cluster, batch, change, get, key, outcome, put, range_status, split};
 
 /// Returns a node's data in the span of `range`.
 fn data(cluster: &Cluster, id: u32, range: &RangeDescriptor) -> Vec<(Vec<u8>, Vec<u8>)> {
@@ -291,4 +292,22 @@ fn a_store_that_missed_many_splits_does_not_need_a_heartbeat_for_each() {
     // Forty heartbeats would take eight seconds.
     cluster.run(Duration::from_secs(1));
     assert_eq!(ranges(&cluster, away).len(), 41);
+}
+
+#[test]
+fn a_status_never_describes_a_range_that_has_lost_its_key() {
+    let mut cluster = Cluster::bootstrap();
+    assert_eq!(outcome(&cluster.put(1, "z", "1")), "ok");
+    let mut status = cluster.handle(1).evaluate(range_status("z"), cluster.now);
+    let response = loop {
+        match status.poll(cluster.now, Waker::noop()) {
+            Progress::Yield(YieldPoint::AfterSnapshot) => {
+                assert!(cluster.routed("m", &split("m", 9, None)).error.is_none());
+            }
+            Progress::Done(response) => break response,
+            _ => {}
+        }
+    };
+    let kind = response.error.and_then(|it| it.kind);
+    assert!(matches!(kind, Some(crdb_proto::kv::error::Kind::RangeMismatch(_))), "{kind:?}");
 }
