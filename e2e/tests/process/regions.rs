@@ -232,6 +232,34 @@ async fn a_table_is_restored_into_the_same_regions_unless_it_places_itself() -> 
 }
 
 #[tokio::test]
+async fn a_row_that_keeps_its_region_from_being_dropped_is_no_corruption() -> Result<()> {
+    let cluster = RegionCluster::start(&[]).await?;
+    let [client, dropper, first, second] = [
+        cluster.connect(0).await?,
+        cluster.connect(0).await?,
+        cluster.connect(2).await?,
+        cluster.connect(2).await?,
+    ];
+    client.batch_execute("CREATE TABLE t (k INT PRIMARY KEY) LOCALITY REGIONAL BY ROW").await?;
+    first.batch_execute("BEGIN; INSERT INTO t VALUES (1)").await?;
+    second.batch_execute("BEGIN; INSERT INTO t VALUES (2)").await?;
+    let inspected = async {
+        let poll = Timeout::Medium.poll("the region is being dropped");
+        while client.query("SHOW REGIONS FROM DATABASE", &[]).await?.len() == REGIONS.len() {
+            poll.retry("it is still public").await?;
+        }
+        first.batch_execute("COMMIT").await?;
+        let problems = client.query("INSPECT TABLE t", &[]).await;
+        second.batch_execute("COMMIT").await?;
+        anyhow::Ok(problems?.len())
+    };
+    let (dropped, problems) =
+        tokio::join!(dropper.batch_execute("ALTER DATABASE app DROP REGION europe"), inspected);
+    ensure!(dropped.is_err() && problems? == 0);
+    Ok(())
+}
+
+#[tokio::test]
 async fn tpcc_is_homed_in_regions_and_the_admin_api_declares_them() -> Result<()> {
     let cluster = RegionCluster::start(&[]).await?;
     let node = cluster.gateway(2)?;

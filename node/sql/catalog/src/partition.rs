@@ -270,6 +270,14 @@ impl TableDesc {
             || self.primary.partitioning.prefixes.binary_search(&prefix.into()).is_ok()
     }
 
+    /// Like [`Self::accepts`] for a stored row, which may be in a region that is being dropped.
+    pub fn may_hold(&self, row: &[Datum]) -> bool {
+        match self.region_column() {
+            Some(column) => row.get(column).and_then(|it| self.region_partition(it)).is_some(),
+            None => self.accepts(row),
+        }
+    }
+
     /// Returns every prefix under which a declared key may be stored, in key order.
     pub fn declared_key_prefixes(&self) -> Vec<Vec<u8>> {
         let index = layout::index_prefix(self.id, self.primary.id);

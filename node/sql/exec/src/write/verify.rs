@@ -195,7 +195,7 @@ impl<'a> Verifier<'a> {
             };
             self.report(ctx, ProblemKind::Check, name, row, failure);
         }
-        if !table.accepts(row) {
+        if !table.may_hold(row) {
             self.report(ctx, ProblemKind::NoPartition, &table.primary.name, row, String::new());
         }
     }
