@@ -139,7 +139,7 @@ pub(crate) async fn latency(options: &MultiRegionOptions) -> Result<()> {
     measure(&cluster, &client, &[("update under SURVIVE REGION FAILURE", local)]).await?;
     for _ in 0..FAILOVERS {
         let elapsed = fail_over(&cluster, &client).await?;
-        println!("{:<36} {elapsed:>8.1?}", "write after the primary is cut off");
+        println!("{:<36} {elapsed:>8.3?}", "write after the primary is cut off");
     }
     Ok(())
 }
