@@ -69,6 +69,8 @@ pub(crate) fn read<E: Engine>(
     };
     let answer = match evaluate::evaluate(&snapshot, request, &args) {
         Ok(evaluated) if evaluated.responses.iter().any(has_own_intent) => return None,
+        // The read has moved up to an uncertain version, which this node's clock has not seen.
+        Ok(evaluated) if evaluated.read_timestamp > read => return None,
         Ok(evaluated) => Ok(evaluated.responses),
         // A validation fails on an intent, which the leaseholder may know to be aborted.
         Err(EvalError::Kv(error)) if matches!(error.kind, Some(ErrorKind::ReadConflict(_))) => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crdb_allocator::{SpanConfig, SpanConfigs, WaitReason};
 use crdb_keys::{Span, Timestamp};
-use crdb_proto::kv::ReplicaType;
+use crdb_proto::kv::{BatchResponse, ReplicaType};
 use crdb_raftstore::{Input, StoreSettings};
 use crdb_settings::Version;
 
@@ -88,6 +88,22 @@ fn a_range_without_global_reads_drops_its_lead_once_the_clock_has_caught_up() {
     assert_eq!(lead(&cluster), Some(5000));
     cluster.run(Duration::from_secs(2));
     assert_eq!(lead(&cluster), Some(0));
+}
+
+#[test]
+fn a_follower_returns_no_version_above_the_timestamp_that_it_reports() {
+    let mut cluster = Cluster::of_three();
+    let written = cluster.routed("a", &put("a", "1")).write_timestamp.map(Timestamp::from).unwrap();
+    let global = SpanConfig { global_reads: true, ..SpanConfig::default() };
+    configure(&mut cluster, SpanConfigs::new(global, []));
+    cluster.run(Duration::from_secs(2));
+    let mut read = get_nearest("a", written.prev());
+    let header = read.header.as_mut().unwrap();
+    (header.uncertainty_limit, header.can_forward_read_timestamp) = (Some(written.into()), true);
+    let answers = (1..=3).map(|id| cluster.request(id, read.clone()));
+    let served = Vec::from_iter(answers.filter(|it| outcome(it) == "1"));
+    let is_current = |it: &BatchResponse| it.read_timestamp.map(Timestamp::from) >= Some(written);
+    assert!(!served.is_empty() && served.iter().all(is_current), "{served:?}");
 }
 
 #[test]
