@@ -223,7 +223,9 @@ fn the_error_of_a_job_needs_select_on_its_table() {
         "ALTER TABLE t ADD n TEXT; UPDATE t SET n = '4111-secret'; GRANT pg_monitor TO alice, bob",
     );
     assert_eq!(code(&mut root, "ALTER TABLE t ALTER n TYPE INT USING n::INT"), "22P02");
-    let shown = "SELECT error LIKE '%secret%' FROM [SHOW JOBS] WHERE status = 'failed'";
+    let shown = "SELECT error LIKE 'invalid input%' FROM [SHOW JOBS] WHERE status = 'failed'";
+    let stored = "SELECT error LIKE '%secret%' FROM [SHOW JOBS] WHERE status = 'failed'";
+    assert_eq!(must(&mut root, stored), ["f"]);
     assert_eq!(
         ["alice", "bob"].map(|it| must(&mut cluster.login(1, it, ""), shown)),
         [["t"], ["f"]]
