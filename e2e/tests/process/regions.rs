@@ -8,6 +8,7 @@ use crdb_proto::admin::{ApplyDatabaseRequest, DatabaseRegions};
 use crdb_testkit::Timeout;
 use crdb_workload::isolated_region;
 use crdb_workload::regions::{REGIONS, RegionCluster, nodes_of};
+use tokio_postgres::Client;
 
 /// Nine nodes without delays. The shell is in the first region.
 const DEMO: &str = "demo --nodes=9 --regions=us,eu,ap";
@@ -19,19 +20,27 @@ async fn a_region_that_is_cut_off_serves_its_own_rows() -> Result<()> {
     isolated_region::run(&mut cluster, Duration::ZERO, crdb_testkit::seed()).await.map(drop)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn isolation_ends_with_its_duration_and_lets_no_confined_row_in_elsewhere() -> Result<()> {
+/// Runs `statements`, which allow an isolation, and waits until they are in force everywhere. Also
+/// returns their session, which is in the primary region.
+async fn ready_for_isolation(statements: &[&'static str]) -> Result<(RegionCluster, Client)> {
     let cluster = RegionCluster::start(&[]).await?;
     let outside = cluster.connect(0).await?;
-    for statement in [
-        "SET CLUSTER SETTING server.isolated_region.max_duration = '5s'",
-        "ALTER DATABASE app PLACEMENT RESTRICTED",
-        "CREATE TABLE own (k INT PRIMARY KEY) LOCALITY REGIONAL BY TABLE IN europe",
-    ] {
-        outside.batch_execute(statement).await.context(statement)?;
+    for statement in statements {
+        outside.batch_execute(statement).await.context(*statement)?;
     }
     cluster.wait_for_placement().await?;
     isolated_region::wait_for_permission(&cluster).await?;
+    Ok((cluster, outside))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn isolation_ends_with_its_duration_and_lets_no_confined_row_in_elsewhere() -> Result<()> {
+    let (cluster, outside) = ready_for_isolation(&[
+        "SET CLUSTER SETTING server.isolated_region.max_duration = '5s'",
+        "ALTER DATABASE app PLACEMENT RESTRICTED",
+        "CREATE TABLE own (k INT PRIMARY KEY) LOCALITY REGIONAL BY TABLE IN europe",
+    ])
+    .await?;
     let inside = cluster.connect(2).await?;
     inside.batch_execute("INSERT INTO own VALUES (1)").await?;
     cluster.isolate(2);
@@ -71,9 +80,7 @@ async fn isolation_ends_with_its_duration_and_lets_no_confined_row_in_elsewhere(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_name_changes_its_meaning_while_an_isolated_region_serves_its_data() -> Result<()> {
-    let cluster = RegionCluster::start(&[]).await?;
-    let outside = cluster.connect(0).await?;
-    for statement in [
+    let (cluster, outside) = ready_for_isolation(&[
         "SET CLUSTER SETTING server.isolated_region.max_duration = '1h'",
         "SET autocommit_before_ddl = off",
         "CREATE SCHEMA s",
@@ -84,11 +91,8 @@ async fn no_name_changes_its_meaning_while_an_isolated_region_serves_its_data() 
         "CREATE SEQUENCE ids",
         "CREATE VIEW lower AS SELECT k FROM s.inside",
         "CREATE VIEW upper AS SELECT k FROM lower",
-    ] {
-        outside.batch_execute(statement).await.context(statement)?;
-    }
-    cluster.wait_for_placement().await?;
-    isolated_region::wait_for_permission(&cluster).await?;
+    ])
+    .await?;
     cluster.isolate(2);
     // This returns once the records of the region have expired.
     cluster.gateway(0)?.execute_retrying("CREATE TABLE IF NOT EXISTS app.late (k INT)").await?;
