@@ -4,7 +4,7 @@ use std::fs::File;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use crdb_proto::admin::{ApplyDatabaseRequest, DatabaseRegions};
+use crdb_proto::admin::{ApplyDatabaseRequest, DatabaseRegions, WhatIfRequest};
 use crdb_testkit::Timeout;
 use crdb_workload::isolated_region;
 use crdb_workload::regions::{REGIONS, RegionCluster, nodes_of};
@@ -260,6 +260,33 @@ async fn a_row_that_keeps_its_region_from_being_dropped_is_no_corruption() -> Re
     let (dropped, problems) =
         tokio::join!(dropper.batch_execute("ALTER DATABASE app DROP REGION europe"), inspected);
     ensure!(dropped.is_err() && problems? == 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_goal_is_met_only_once_a_sequence_has_followed_the_primary_region() -> Result<()> {
+    let cluster = RegionCluster::start(&[]).await?;
+    let (client, node) = (cluster.connect(0).await?, cluster.gateway(0)?);
+    client.batch_execute("CREATE TABLE t (k INT PRIMARY KEY) LOCALITY REGIONAL IN europe").await?;
+    client.batch_execute("CREATE SEQUENCE ids").await?;
+    let stops_without = async |region: &str| {
+        let request =
+            WhatIfRequest { nodes: Vec::new(), localities: vec![format!("region={region}")] };
+        let answer = node.admin().await?.what_if(request).await?.into_inner();
+        let impact = answer.databases.first().and_then(|it| it.impact).context("no database")?;
+        anyhow::Ok(impact.unavailable > 0)
+    };
+    cluster.wait_for_placement().await?;
+    ensure!(stops_without("east").await? && !stops_without("west").await?);
+
+    client.batch_execute("ALTER DATABASE app SET PRIMARY REGION west").await?;
+    let poll = Timeout::Long.poll("the goal is met");
+    while node.query_value("SELECT is_met::TEXT FROM crdb_internal.database_survival").await?
+        != "true"
+    {
+        poll.retry("it is not").await?;
+    }
+    ensure!(!stops_without("east").await? && stops_without("west").await?);
     Ok(())
 }
 
