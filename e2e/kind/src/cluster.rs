@@ -11,6 +11,7 @@ use crate::cache::Cache;
 use crate::command::Cmd;
 use crate::config::ClusterConfig;
 use crate::docker::{Docker, can_raise_limits};
+use crate::freezer;
 use crate::node_image;
 use crate::plan::{self, ArtifactPaths, HostFacts, ImageSource, Step};
 use crate::progress::Progress;
@@ -186,7 +187,11 @@ impl Host {
     /// Deletes a cluster and its files, if it exists.
     pub fn delete(&self, name: &str) -> Result<()> {
         if self.clusters()?.iter().any(|cluster| cluster == name) {
-            self.perform(&plan::delete(name, &self.facts))?;
+            let delete = plan::delete(name, &self.facts);
+            match self.perform(&delete) {
+                Err(_) if self.thaw_nodes(name)? > 0 => self.perform(&delete)?,
+                outcome => outcome?,
+            }
         } else {
             self.progress.note(format_args!("there is no cluster {name}"));
         }
@@ -199,6 +204,13 @@ impl Host {
             }
         }
         Ok(())
+    }
+
+    /// Thaws the frozen cgroups in the nodes of a cluster, and returns their number.
+    fn thaw_nodes(&self, name: &str) -> Result<usize> {
+        let list = self.docker.cmd().words("ps --all --quiet --no-trunc --filter");
+        let nodes = list.arg(format!("label=io.x-k8s.kind.cluster={name}")).output()?;
+        nodes.lines().map(|id| freezer::thaw_container(Path::new(freezer::MOUNT), id)).sum()
     }
 
     fn perform(&self, step: &Step) -> Result<()> {

@@ -26,6 +26,7 @@ pub mod conda;
 pub mod config;
 pub mod docker;
 pub mod environment;
+mod freezer;
 pub mod golang;
 mod network;
 pub mod node_image;
