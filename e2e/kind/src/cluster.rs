@@ -188,9 +188,12 @@ impl Host {
     pub fn delete(&self, name: &str) -> Result<()> {
         if self.clusters()?.iter().any(|cluster| cluster == name) {
             let delete = plan::delete(name, &self.facts);
-            match self.perform(&delete) {
-                Err(_) if self.thaw_nodes(name)? > 0 => self.perform(&delete)?,
-                outcome => outcome?,
+            if let Err(error) = self.perform(&delete) {
+                match self.thaw_nodes(name) {
+                    Ok(0) => return Err(error),
+                    Ok(_) => self.perform(&delete)?,
+                    Err(why) => return Err(error.context(format!("cannot thaw its pods: {why:#}"))),
+                }
             }
         } else {
             self.progress.note(format_args!("there is no cluster {name}"));
