@@ -6,6 +6,7 @@ use std::time::Duration;
 use crdb_auth::Rules;
 
 use crate::definition::{Definition, Key};
+use crate::dialect::Dialect;
 use crate::kind::Kind;
 use crate::networks::Networks;
 use crate::value::{ByteSize, Value};
@@ -61,36 +62,6 @@ impl Value for AutoZones {
             1 => Self::On,
             _ => Self::Off,
         }
-    }
-}
-
-/// The database whose behaviour SQL follows where PostgreSQL and CockroachDB differ.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Dialect {
-    /// CockroachDB.
-    #[default]
-    CockroachDb,
-    /// PostgreSQL.
-    PostgreSql,
-}
-
-impl Dialect {
-    /// The names of the dialects, in the order of their declaration.
-    pub const NAMES: &[&str] = &["cockroachdb", "postgresql"];
-
-    /// Returns the name in settings and session variables.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::CockroachDb => "cockroachdb",
-            Self::PostgreSql => "postgresql",
-        }
-    }
-}
-
-impl Value for Dialect {
-    fn from_bits(bits: u64) -> Self {
-        if bits == 0 { Self::CockroachDb } else { Self::PostgreSql }
     }
 }
 

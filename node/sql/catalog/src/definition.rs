@@ -49,19 +49,19 @@ impl Style {
         let part = |part: &IndexKeyPart| {
             let value = self.key_value(table, part);
             let class = operator_class::explicit(part).map(|class| format!(" {class}"));
-            let direction = match (part.descending, self.dialect) {
+            let direction = match (part.descending, self.dialect.rules().has_postgres_catalogs) {
                 (true, _) => " DESC",
-                (false, Dialect::CockroachDb) => " ASC",
-                (false, Dialect::PostgreSql) => "",
+                (false, false) => " ASC",
+                (false, true) => "",
             };
             if options { value + &class.unwrap_or_default() + direction } else { value }
         };
         let key = index.key.iter().map(part).collect::<Vec<_>>().join(", ");
         let stored = column_list(table, &index.stored);
-        match self.dialect {
+        match self.dialect.rules().has_postgres_catalogs {
             _ if stored.is_empty() => format!("({key})"),
-            Dialect::CockroachDb => format!("({key}) STORING ({stored})"),
-            Dialect::PostgreSql => format!("({key}) INCLUDE ({stored})"),
+            false => format!("({key}) STORING ({stored})"),
+            true => format!("({key}) INCLUDE ({stored})"),
         }
     }
 
@@ -82,12 +82,10 @@ impl Style {
         let database = catalog.database_of(table).map_or("", |it| &it.name);
         let parts = [database, path.schema_alias(catalog, table.schema), &table.name];
         let [database, schema, name] = parts.map(quote_ident);
-        let name = match self.dialect {
-            Dialect::CockroachDb => format!("{database}.{schema}.{name}"),
-            Dialect::PostgreSql if self.pretty => {
-                path.relation_text(catalog, table.schema, &table.name)
-            }
-            Dialect::PostgreSql => format!("{schema}.{name}"),
+        let name = match self.dialect.rules().has_postgres_catalogs {
+            false => format!("{database}.{schema}.{name}"),
+            true if self.pretty => path.relation_text(catalog, table.schema, &table.name),
+            true => format!("{schema}.{name}"),
         };
         format!(
             "CREATE {}INDEX {} ON {name} USING btree {}",
@@ -106,7 +104,7 @@ impl Style {
     ) -> String {
         let body = match constraint {
             ShownConstraint::PrimaryKey(index) | ShownConstraint::Unique(index) => {
-                self.index_columns(table, index, self.dialect == Dialect::CockroachDb)
+                self.index_columns(table, index, !self.dialect.rules().has_postgres_catalogs)
             }
             ShownConstraint::Check(check) => format!("({})", self.expression(&check.expression)),
             ShownConstraint::ForeignKey(key) => foreign_key(names, table, key),

@@ -187,7 +187,7 @@ pub const DATABASE_OWNER_OID: u32 = 6171;
 
 /// Whether the catalogs list [`DATABASE_OWNER`]. A real role that has its OID takes precedence.
 pub fn lists_database_owner(roles: &Roles, dialect: Dialect) -> bool {
-    dialect == Dialect::PostgreSql && roles.by_id(DATABASE_OWNER_OID.into()).is_none()
+    dialect.rules().has_postgres_catalogs && roles.by_id(DATABASE_OWNER_OID.into()).is_none()
 }
 
 /// Returns a role's OID in `pg_catalog`.

@@ -84,7 +84,8 @@ impl TableDesc {
     /// Lists the public columns in the order of their `attnum`, each with that number less one.
     pub fn shown_columns(&self, dialect: Dialect) -> impl Iterator<Item = (usize, &ColumnDesc)> {
         let public = || self.columns.iter().filter(|it| it.is_public());
-        let row_ids = public().filter(move |it| it.is_row_id() && dialect == Dialect::CockroachDb);
+        let row_ids =
+            public().filter(move |it| it.is_row_id() && !dialect.rules().has_postgres_catalogs);
         let columns = public().filter(|it| !it.is_row_id()).chain(row_ids);
         columns.map(|it| (self.column_number(it.id).saturating_sub(1), it))
     }
@@ -99,7 +100,8 @@ impl TableDesc {
         let declared = self.declared_key().iter();
         let parts = declared.filter_map(|part| Some((self.columns.get(part.column)?, part)));
         if self.is_view()
-            || dialect == Dialect::PostgreSql && parts.clone().all(|(column, _)| column.is_row_id())
+            || dialect.rules().has_postgres_catalogs
+                && parts.clone().all(|(column, _)| column.is_row_id())
         {
             return None;
         }

@@ -20,7 +20,7 @@ impl ColumnDesc {
         dialect: Dialect,
         user_type: Option<&str>,
     ) -> String {
-        if dialect == Dialect::CockroachDb {
+        if !dialect.rules().has_postgres_catalogs {
             return declared;
         }
         let parsed = crdb_sqlfront::parse_expression(&declared).ok();
@@ -33,7 +33,8 @@ impl ColumnDesc {
 
     /// Whether the catalogs of a dialect show a default. In PostgreSQL's, DEFAULT NULL is none.
     pub fn shows_default(&self, dialect: Dialect) -> bool {
-        self.shown_default().is_some_and(|it| dialect == Dialect::CockroachDb || it != "NULL")
+        self.shown_default()
+            .is_some_and(|it| !dialect.rules().has_postgres_catalogs || it != "NULL")
     }
 }
 

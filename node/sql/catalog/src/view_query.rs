@@ -145,7 +145,7 @@ struct Abbreviator(Dialect);
 impl Visitor for Abbreviator {
     fn sort_key(&mut self, key: &mut ast::OrderBy) {
         // The text must keep its meaning in PostgreSQL, so only that default can be left out.
-        if self.0 == Dialect::PostgreSql && key.nulls_first == Some(key.descending) {
+        if self.0.rules().sorts_null_last && key.nulls_first == Some(key.descending) {
             key.nulls_first = None;
         }
     }

@@ -184,12 +184,12 @@ impl Env {
 
     /// Returns the value of a session variable.
     pub fn variable(&self, name: &str) -> Result<&str> {
-        let on = |on| if on { "on" } else { "off" };
+        let (on, rules) = (|on| if on { "on" } else { "off" }, self.dialect.rules());
         Ok(match name {
             "database" => &self.database,
-            "default_int_size" if self.dialect == Dialect::PostgreSql => "4",
-            "null_ordered_last" if self.dialect == Dialect::PostgreSql => "on",
-            "serial_normalization" if self.dialect == Dialect::PostgreSql => "sql_sequence",
+            "default_int_size" if rules.has_four_byte_int => "4",
+            "null_ordered_last" if rules.sorts_null_last => "on",
+            "serial_normalization" if rules.has_serial_sequences => "sql_sequence",
             "transaction_isolation" => self.txn.isolation,
             "transaction_priority" => self.txn.priority,
             "transaction_read_only" => on(self.txn.read_only),

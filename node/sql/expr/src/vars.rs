@@ -59,7 +59,7 @@ const VARIABLES: &[Variable] = &[
     var("allow_unsafe_internals", "on", VarKind::OneOf(&["on", "true"])),
     reported("application_name", "application_name", "", VarKind::Text),
     var("bytea_output", "hex", VarKind::OneOf(&["hex", "escape"])),
-    var(AUTOCOMMIT_BEFORE_DDL, "on", VarKind::OneOf(&["on", "off"])),
+    var("autocommit_before_ddl", "on", VarKind::OneOf(&["on", "off"])),
     reported("client_encoding", "client_encoding", "UTF8", VarKind::OneOf(&["UTF8", "SQL_ASCII"])),
     var(
         "client_min_messages",
@@ -178,9 +178,6 @@ const IGNORED_VARIABLES: &[Variable] = &[
     var("work_mem", "4MB", VarKind::Size),
     var("xmloption", "content", VarKind::OneOf(&["content", "document"])),
 ];
-
-/// The variable whose default depends on the dialect.
-const AUTOCOMMIT_BEFORE_DDL: &str = "autocommit_before_ddl";
 
 fn variables() -> impl Iterator<Item = &'static Variable> {
     VARIABLES.iter().chain(IGNORED_VARIABLES)
@@ -372,13 +369,17 @@ impl Vars {
     }
 
     fn value(&self, variable: &Variable) -> &str {
-        let is_postgres =
-            || self.values.get("dialect").is_some_and(|it| it == Dialect::PostgreSql.name());
-        match self.values.get(variable.name) {
-            Some(value) => value,
-            None if variable.name == AUTOCOMMIT_BEFORE_DDL && is_postgres() => "off",
-            None => variable.default,
-        }
+        self.values.get(variable.name).map_or_else(|| self.default_of(variable), String::as_str)
+    }
+
+    fn default_of(&self, variable: &Variable) -> &'static str {
+        let mut defaults = self.dialect().rules().defaults.iter();
+        defaults.find(|(name, _)| *name == variable.name).map_or(variable.default, |it| it.1)
+    }
+
+    /// Returns the value of the variable `dialect`.
+    pub fn dialect(&self) -> Dialect {
+        self.values.get("dialect").and_then(|it| Dialect::named(it)).unwrap_or_default()
     }
 
     /// Sets a variable. Returns the name and value if the change must be reported to the client.
@@ -480,7 +481,9 @@ impl Vars {
             ));
         }
         let value = self.initial.get(variable.name).cloned();
-        if value.is_none() && variable.name == AUTOCOMMIT_BEFORE_DDL {
+        let mut defaults = Dialect::ALL.iter().flat_map(|it| it.rules().defaults);
+        // Such a variable has to follow a later change of the dialect.
+        if value.is_none() && defaults.any(|(name, _)| *name == variable.name) {
             self.values.remove(variable.name);
             return Ok(None);
         }
@@ -507,7 +510,7 @@ impl Vars {
     pub fn reported(&self) -> Vec<(String, String)> {
         let reported = variables().filter_map(|v| {
             let name = v.reported?.to_owned();
-            Some((name, self.values.get(v.name).map_or(v.default, String::as_str).to_owned()))
+            Some((name, self.value(v).to_owned()))
         });
         reported.collect()
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crdb_settings::{Dialect, Version};
+use crdb_settings::Version;
 use crdb_sql_catalog::elements::{IndexState, Validity};
 use crdb_sql_catalog::{Access, DescState, TableDesc, TableName, undefined_index, undefined_table};
 use crdb_sql_plan::analyze::{
@@ -143,7 +143,9 @@ impl SchemaChanger {
             let snapshot = edits.snapshot;
             let exists = |name: &&ast::Ident| {
                 let mut tables = snapshot.tables_with_index(table.schema, &name.value);
-                tables.any(|it| it.id == table.id || info.env.dialect == Dialect::PostgreSql)
+                tables.any(|it| {
+                    it.id == table.id || info.env.dialect.rules().has_schema_wide_index_names
+                })
             };
             if let Some(name) =
                 create.index.name.as_ref().filter(|name| create.if_not_exists && exists(name))

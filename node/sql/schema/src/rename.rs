@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crdb_settings::{Dialect, Version};
+use crdb_settings::Version;
 use crdb_sql_catalog::acl::CREATE;
 use crdb_sql_catalog::columns::edit_sql;
 use crdb_sql_catalog::{
@@ -22,7 +22,7 @@ use super::table_edits::TableEdits;
 /// Fails if a table or sequence of `schema` cannot get this name.
 fn check_name(info: &SessionInfo, catalog: &CatalogData, schema: u64, name: &str) -> Result<()> {
     let is_taken = catalog.has_relation(schema, name)
-        || info.env.dialect == Dialect::PostgreSql
+        || info.env.dialect.rules().has_schema_wide_index_names
             && catalog.tables_with_index(schema, name).any(|it| is_index_name(it, name));
     if is_taken { Err(duplicate_relation(name)) } else { Ok(()) }
 }

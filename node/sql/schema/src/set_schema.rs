@@ -91,7 +91,9 @@ impl TableEdits<'_> {
     fn move_table(&mut self, table: &TableDesc, to: &SchemaDesc, dialect: Dialect) -> Result<()> {
         let snapshot = self.snapshot;
         self.move_name(table.id, &table.name, table.schema, to)?;
-        for index in table.shown_indexes(dialect).filter(|_| dialect == Dialect::PostgreSql) {
+        for index in
+            table.shown_indexes(dialect).filter(|_| dialect.rules().has_schema_wide_index_names)
+        {
             let name = &index.name;
             if snapshot.has_relation(to.id, name)
                 || snapshot.tables_with_index(to.id, name).next().is_some()

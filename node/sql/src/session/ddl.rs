@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crdb_kv::ReadOptions;
 use crdb_proto::kv::WaitPolicy;
-use crdb_settings::{Dialect, Version};
+use crdb_settings::Version;
 use crdb_sql_catalog::{Access, Identity, Need, Object, TableDesc, TableName, undefined_index};
 use crdb_sql_plan::analyze::{
     apply_partitioning, index_name, is_index_name, new_name, new_table, table_name, user_table,
@@ -401,7 +401,7 @@ impl Session {
             return Ok(snapshot.has_relation(name.schema, &name.name).then_some(name));
         }
         let name = index_name(self.info.analysis(), &snapshot, &written.table)?;
-        let shows_row_ids = self.info.env.dialect == Dialect::CockroachDb;
+        let shows_row_ids = !self.info.env.dialect.rules().has_postgres_catalogs;
         let tables = snapshot.tables_with_index(name.schema, &name.name);
         let mut tables = tables.filter(|it| shows_row_ids || is_index_name(it, &name.name));
         match (tables.next(), tables.next()) {

@@ -69,7 +69,7 @@ use std::time::Duration;
 pub use api::{Effect, ExecResult, Notice, SessionArgs, Severity};
 pub use copy::{CopyGuard, CopyIn, CopyLines, CopyOut};
 use crdb_kv::AsOf;
-use crdb_settings::{DEFAULT_DIALECT, Dialect, RESULTS_BUFFER_SIZE};
+use crdb_settings::{DEFAULT_DIALECT, RESULTS_BUFFER_SIZE};
 use crdb_sql_catalog::{CatalogData, DEFAULT_DATABASE, Identity, PathSource, Rights, SearchPath};
 use crdb_sql_expr::func::version_text;
 use crdb_sql_expr::{Env, Vars, backend_pid};
@@ -292,9 +292,7 @@ impl Session {
     fn apply_variables(&mut self) -> Result<()> {
         let vars = &self.info.env.vars;
         vars.get("database")?.clone_into(&mut self.info.env.database);
-        let is_postgres = vars.get("dialect")? == Dialect::PostgreSql.name();
-        self.info.env.dialect =
-            if is_postgres { Dialect::PostgreSql } else { Dialect::CockroachDb };
+        self.info.env.dialect = vars.dialect();
         self.resolve_path();
         let vars = &self.info.env.vars;
         let order = vars.get("datestyle")?.rsplit(", ").next().unwrap_or_default();

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crdb_settings::Dialect;
 use crdb_sql_catalog::acl::{AclEntry, DefaultGrant, Held, ObjectKind, SELECT, USAGE, mask_of};
 use crdb_sql_catalog::column_acl::OF_COLUMN;
 use crdb_sql_catalog::role::{
@@ -103,7 +102,7 @@ fn default_acls(info: &SessionInfo) -> Vec<Row> {
             let list = lists.entry((creator, schema, grant.on_sequences)).or_default();
             list.push(AclEntry { grantee: grant.grantee, grantor: creator, held: grant.held });
         };
-        if info.env.dialect == Dialect::CockroachDb {
+        if !info.env.dialect.rules().has_postgres_catalogs {
             add(grant.creator, grant.scope.map_or(0, |id| catalog.schema_oid(id)));
             continue;
         }
@@ -114,7 +113,7 @@ fn default_acls(info: &SessionInfo) -> Vec<Row> {
     let rows = (1..).zip(lists).map(|(number, ((creator, schema, on_sequences), mut entries))| {
         let kind = if on_sequences { ObjectKind::Sequence } else { ObjectKind::Table };
         // The list for one schema has only what it adds.
-        if info.env.dialect == Dialect::PostgreSql && schema == 0 {
+        if info.env.dialect.rules().has_postgres_catalogs && schema == 0 {
             let place = (database.id, DefaultGrant::ALL_SCHEMAS);
             entries = database.access.new_acl(place, kind, creator).entries(kind).into_owned();
         }

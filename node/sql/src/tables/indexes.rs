@@ -16,10 +16,7 @@ const DESCENDING: i64 = 3;
 
 /// Returns the OID and the name of the access method of all indexes.
 pub(super) fn access_method(dialect: Dialect) -> (u32, &'static str) {
-    match dialect {
-        Dialect::CockroachDb => (2631, "prefix"),
-        Dialect::PostgreSql => (403, "btree"),
-    }
+    if dialect.rules().has_postgres_catalogs { (403, "btree") } else { (2631, "prefix") }
 }
 
 /// Returns the name of an index's column. An expression is named after its function.
@@ -45,7 +42,7 @@ fn index_row(dialect: Dialect, table: &TableDesc, index: &SecondaryIndex) -> Row
     let columns = index.key.iter().map(|part| &part.column).chain(&index.stored);
     let expressions = index.key.iter().filter_map(|part| part.expression.as_deref());
     let expressions: Vec<String> = expressions.map(|it| style.expression(it)).collect();
-    let has_classes = !is_primary || dialect == Dialect::PostgreSql;
+    let has_classes = !is_primary || dialect.rules().has_postgres_catalogs;
     vec![
         oid(index.oid),
         oid(table.oid()),

@@ -113,7 +113,7 @@ impl RelationNames for CatalogNames {
     }
 
     fn integer_type(&self) -> SqlType {
-        if self.dialect == Dialect::PostgreSql { SqlType::Int4 } else { SqlType::Int8 }
+        if self.dialect.rules().has_four_byte_int { SqlType::Int4 } else { SqlType::Int8 }
     }
 
     fn overload_oid(&self, name: &str, types: &[u32]) -> Option<u32> {

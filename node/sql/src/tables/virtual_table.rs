@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crdb_settings::Dialect;
 use crdb_sql_catalog::{CatalogData, SequenceDesc, TableDesc};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::system_names::{CRDB_INTERNAL, PG_CATALOG};
@@ -97,7 +96,7 @@ pub(super) fn yes_or_no(value: bool) -> Datum {
 /// Whether the catalogs list a built-in schema and its tables. PostgreSQL's tools would take
 /// `crdb_internal` for a user's schema, and dump it.
 pub(super) fn is_listed_schema(info: &SessionInfo, schema: &str) -> bool {
-    schema != CRDB_INTERNAL || info.env.dialect == Dialect::CockroachDb
+    schema != CRDB_INTERNAL || !info.env.dialect.rules().has_postgres_catalogs
 }
 
 /// Defines a computed table of `pg_catalog`.

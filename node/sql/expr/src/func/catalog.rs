@@ -46,7 +46,7 @@ pub(super) fn constraint_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Option<Datum
 /// Implements `pg_get_expr`. The catalog's columns hold expressions as SQL already.
 pub(super) fn expression_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
     let (stored, dialect) = (str_at(args, 0), ctx.env.dialect);
-    if dialect == Dialect::PostgreSql && bool_at(args, 2) && stored.starts_with('(') {
+    if dialect.rules().has_postgres_catalogs && bool_at(args, 2) && stored.starts_with('(') {
         return Datum::text(Style { dialect, pretty: true }.expression(stored));
     }
     Datum::text(stored)

@@ -1,6 +1,5 @@
 //! System information, catalog, array and id generation functions.
 
-use crdb_settings::Dialect;
 use crdb_sql_catalog::regions::{Regions, no_regions_error};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
@@ -25,7 +24,7 @@ fn format_type(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         _ => -1,
     };
     let is_unlimited = typmod < 0 && args.get(1).is_some_and(|it| !it.is_null());
-    let has_length = typmod >= 0 && ctx.env.dialect == Dialect::PostgreSql;
+    let has_length = typmod >= 0 && ctx.env.dialect.rules().has_postgres_catalogs;
     text(match S::from_oid(oid) {
         // A bare `character` would mean `character(1)`.
         Some(S::Bpchar) if is_unlimited => "bpchar".to_owned(),
@@ -204,9 +203,10 @@ const ELEM: Arg = Arg::Elem;
 
 pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("version", &[], S::Text, |c, _| {
-        text(match c.env.dialect {
-            Dialect::CockroachDb => version_text(&c.env.node.build_tag),
-            Dialect::PostgreSql => postgres_version_text(&c.env.node.build_tag),
+        let build_tag = &c.env.node.build_tag;
+        text(match c.env.dialect.rules().has_postgres_catalogs {
+            true => postgres_version_text(c.env.variable("server_version")?, build_tag),
+            false => version_text(build_tag),
         })
     })
     .stable(),

@@ -15,8 +15,8 @@ pub fn version_text(build_tag: &str) -> String {
     )
 }
 
-/// Returns the result of `version()` in the PostgreSQL dialect. It does not mention CockroachDB,
+/// Returns the result of `version()` in a PostgreSQL dialect. It does not mention CockroachDB,
 /// because frameworks search for that word.
-pub(crate) fn postgres_version_text(build_tag: &str) -> String {
-    format!("PostgreSQL {POSTGRES_VERSION} (crdb {build_tag}), 64-bit")
+pub(crate) fn postgres_version_text(version: &str, build_tag: &str) -> String {
+    format!("PostgreSQL {version} (crdb {build_tag}), 64-bit")
 }

@@ -1,6 +1,5 @@
 //! Analysis of the definition of a column: its type, its default and its sequence.
 
-use crdb_settings::Dialect;
 use crdb_sql_catalog::columns::ROW_ID_DEFAULT;
 use crdb_sql_catalog::{
     CatalogData, ColumnDesc, IdentityKind, NewTable, SequenceDesc, SequenceOwner, TableDesc,
@@ -41,7 +40,7 @@ pub(super) fn is_serial(ty: &ast::TypeName) -> bool {
 
 /// Whether a new column gets a sequence of its own.
 pub(super) fn needs_sequence(info: AnalysisContext<'_>, def: &ast::ColumnDef) -> bool {
-    def.identity.is_some() || is_serial(&def.ty) && info.env.dialect == Dialect::PostgreSql
+    def.identity.is_some() || is_serial(&def.ty) && info.env.dialect.rules().has_serial_sequences
 }
 
 pub(super) fn identity_type_error() -> SqlError {
@@ -133,7 +132,7 @@ pub(super) fn new_column(
         def.collation.as_ref(),
     )?;
     // The values of `unique_rowid()` need all 64 bits.
-    if serial && info.env.dialect == Dialect::CockroachDb {
+    if serial && !info.env.dialect.rules().has_serial_sequences {
         column.spec = TypeSpec::plain(SqlType::Int8);
     }
     let conflict = |what: &str| {

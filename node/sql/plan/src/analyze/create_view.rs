@@ -385,7 +385,7 @@ impl<'a> Binder<'a> {
             ty.array_depth = u8::from(oid & 1 == 1);
             ty.name = self.refer(ReferenceKind::Type, (oid & !1).into(), Reference::default());
         } else if ["int", "integer"].contains(&ty.name.last().as_str()) {
-            let name = if self.view.is_postgresql { "int4" } else { "int8" };
+            let name = if self.view.dialect().rules().has_four_byte_int { "int4" } else { "int8" };
             ty.name = ObjectName::unqualified(Ident::synthetic(name));
         }
     }
@@ -430,7 +430,8 @@ impl Visitor for Binder<'_> {
     }
 
     fn sort_key(&mut self, key: &mut ast::OrderBy) {
-        key.nulls_first.get_or_insert(key.descending == self.view.is_postgresql);
+        key.nulls_first
+            .get_or_insert(key.descending == self.view.dialect().rules().sorts_null_last);
     }
 
     fn table(&mut self, item: &mut ast::TableExpr) {

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use crdb_keys::Span;
-use crdb_settings::Dialect;
 use crdb_sql_catalog::ZoneObject;
 use crdb_sql_catalog::elements::{IndexKeyPart, IndexState, SecondaryIndex};
 use crdb_sql_catalog::encoding::is_key_type;
@@ -421,7 +420,7 @@ pub(super) fn is_index_name_taken(
 ) -> bool {
     table.primary.name == name
         || table.elements.indexes.iter().any(|it| it.name == name)
-        || info.env.dialect == Dialect::PostgreSql
+        || info.env.dialect.rules().has_schema_wide_index_names
             && (catalog.has_relation(table.schema, name)
                 || catalog
                     .tables_with_index(table.schema, name)

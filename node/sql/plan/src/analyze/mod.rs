@@ -72,7 +72,6 @@ pub use comment::{Commented, commented};
 pub use constraint::{add_constraint, check_referenced, dependent_keys};
 pub use context::{AnalysisContext, ListStores, Params, SystemSchema};
 pub use conversion::statement_env;
-use crdb_settings::Dialect;
 use crdb_sql_catalog::acl::SELECT;
 use crdb_sql_catalog::{CatalogData, PlanNeeds, ResolvedTable, RunAs, TableUse};
 use crdb_sql_expr::{EvalCtx, Expr, SortKey};
@@ -472,7 +471,7 @@ impl<'a> Analyzer<'a> {
     /// Returns the position of NULL in a sort key. By default it is the smallest value in
     /// CockroachDB's dialect, and the largest in PostgreSQL's.
     fn nulls_first(&self, key: &ast::OrderBy) -> bool {
-        key.nulls_first.unwrap_or(key.descending == (self.info.env.dialect == Dialect::PostgreSql))
+        key.nulls_first.unwrap_or(key.descending == self.info.env.dialect.rules().sorts_null_last)
     }
 
     fn sort_key(&self, key: &ast::OrderBy, expr: Expr) -> SortKey {

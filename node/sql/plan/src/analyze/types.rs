@@ -42,7 +42,7 @@ pub(super) fn type_spec(
                 .with_position(name.pos.0)
                 .with_hint("Store such values as STRING or BYTES for now."));
         }
-        (_, "int" | "integer" | "serial") if dialect == Dialect::PostgreSql => SqlType::Int4,
+        (_, "int" | "integer" | "serial") if dialect.rules().has_four_byte_int => SqlType::Int4,
         _ => built_in_type(last).ok_or_else(unknown)?,
     };
     if user.is_some() && name.modifiers != ast::TypeModifiers::None {

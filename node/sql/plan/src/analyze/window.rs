@@ -1,6 +1,5 @@
 //! Analysis of window functions and of the WINDOW clause.
 
-use crdb_settings::Dialect;
 use crdb_sql_expr::func::agg;
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
@@ -99,7 +98,7 @@ impl Analyzer<'_> {
         let frame = spec.frame.as_ref().map(|it| self.frame(it, &order_types)).transpose()?;
         self.count_window_terms(before)?;
         // The default direction, so that an ORDER BY on the same columns needs no second sort.
-        let mut order = vec![(false, self.info.env.dialect != Dialect::PostgreSql); partitioning];
+        let mut order = vec![(false, !self.info.env.dialect.rules().sorts_null_last); partitioning];
         order.extend(spec.order_by.iter().map(|key| (key.descending, self.nulls_first(key))));
         operands.extend(keys.into_iter().map(|key| key.expr));
         if let Some(filter) = &call.filter {

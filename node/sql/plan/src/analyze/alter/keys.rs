@@ -1,6 +1,5 @@
 //! The actions on constraints, including the primary key.
 
-use crdb_settings::Dialect;
 use crdb_sql_catalog::alteration::DroppedPart;
 use crdb_sql_catalog::elements::{IndexKeyPart, IndexState, SecondaryIndex, Validity};
 use crdb_sql_catalog::{
@@ -154,7 +153,7 @@ impl Drafter<'_> {
             elements.checks.retain(|it| it.name != name);
             elements.foreign_keys.retain(|it| it.name != name);
             // CockroachDB's dialect shows the key on the row id, which a new key replaces anyway.
-            let is_shown = is_primary && self.info.env.dialect == Dialect::CockroachDb;
+            let is_shown = is_primary && !self.info.env.dialect.rules().has_postgres_catalogs;
             if elements.names().count() == before && !is_shown {
                 return self.skip(undefined_constraint(&self.table, name), if_exists);
             }
