@@ -18,6 +18,7 @@ const LAYERS: &[&[&str]] = &[
     &["crdb-raftstore", "crdb-zoneconfig", "crdb-backup"],
     &["crdb-sqlfront"],
     &["crdb-value"],
+    &["crdb-regex"],
     &["crdb-sql-catalog"],
     &["crdb-sql-expr"],
     &["crdb-sql-plan"],
