@@ -19,6 +19,7 @@ const LAYERS: &[&[&str]] = &[
     &["crdb-sqlfront"],
     &["crdb-value"],
     &["crdb-regex"],
+    &["crdb-format"],
     &["crdb-sql-catalog"],
     &["crdb-sql-expr"],
     &["crdb-sql-plan"],

@@ -1,0 +1,6 @@
+//! The tests of the formatting functions.
+
+#![cfg(test)]
+
+mod postgres;
+mod robustness;
