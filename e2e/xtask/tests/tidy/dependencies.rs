@@ -20,6 +20,7 @@ const LAYERS: &[&[&str]] = &[
     &["crdb-value"],
     &["crdb-regex"],
     &["crdb-format"],
+    &["crdb-jsonpath"],
     &["crdb-sql-catalog"],
     &["crdb-sql-expr"],
     &["crdb-sql-plan"],
