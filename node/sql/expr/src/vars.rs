@@ -254,9 +254,9 @@ fn zone_of_hours(text: &str) -> Option<String> {
     let interval =
         text.strip_prefix("interval ").or_else(|| text.parse::<f64>().is_ok().then_some(text))?;
     let interval = if interval == text {
-        Interval::parse(&format!("{text} hours"))
+        Interval::parse(&format!("{text} hours"), false)
     } else {
-        Interval::parse(interval)
+        Interval::parse(interval, false)
     };
     let east = i32::try_from(interval.ok()?.total_micros() / i128::from(SECOND)).ok()?;
     // POSIX allows no colon in the name of a zone.

@@ -190,7 +190,7 @@ impl Session {
         if text.trim().parse::<u64>().is_ok() || text.contains('.') && parse_hlc(text).is_ok() {
             return parse_hlc(text);
         }
-        match Interval::parse(text) {
+        match Interval::parse(text, false) {
             Ok(interval) => offset_from_now(now, interval, ago),
             Err(_) => Err(invalid(format!(
                 "value \"{text}\" is neither timestamp, decimal, nor interval"

@@ -19,7 +19,7 @@ fn invalid(option: &str, expected: &str) -> SqlError {
 /// Returns an option that is an interval, in nanoseconds.
 fn duration(arguments: Arguments<'_>, options: &BackupOptions, name: &str) -> Result<Option<u64>> {
     let parse = |text: String| {
-        let Interval { months, days, micros } = Interval::parse(&text).ok()?;
+        let Interval { months, days, micros } = Interval::parse(&text, false).ok()?;
         // The longest years and months, so that a retention never ends early.
         let days =
             (months / 12).checked_mul(366)?.checked_add(months % 12 * 31)?.checked_add(days)?;

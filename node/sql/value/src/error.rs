@@ -57,6 +57,7 @@ states! {
     DIVISION_BY_ZERO = "22012", "Division by zero.";
     INVALID_FRAME_OFFSET = "22013", "The offset of a window frame is negative.";
     NTILE_ARGUMENT = "22014", "The argument of ntile is not positive.";
+    INTERVAL_FIELD_OVERFLOW = "22015", "A field of an interval is outside its range.";
     NTH_VALUE_ARGUMENT = "22016", "The position of nth_value is not positive.";
     INVALID_ESCAPE = "22025", "An escape sequence is wrong.";
     INVALID_USE_OF_ESCAPE = "2200C", "An escape character is not allowed where it is.";

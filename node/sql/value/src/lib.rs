@@ -19,7 +19,7 @@ mod types;
 
 pub use datum::{
     ArrayValue, DateOrder, Datum, Decimal, Fields, FiniteDecimal, FormatSettings, Interval, Json,
-    Record, RelationNames, Row, RowMap, RowSet, civil, datetime, json, numeric_overflow,
+    Record, RelationNames, Row, RowMap, RowSet, civil, datetime, interval, json, numeric_overflow,
     parse_bool, pow10, push_hex,
 };
 pub use error::{ErrorFields, ErrorReport, Result, Retry, SqlError, SqlState};

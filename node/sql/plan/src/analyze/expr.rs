@@ -157,15 +157,12 @@ impl Analyzer<'_> {
         ty: &ast::TypeName,
         clause: Clause,
     ) -> Result<Typed> {
-        // MINUTE TO SECOND is excluded: it makes `1:2` mean minutes and seconds, which the interval
-        // parser does not support.
         if let ast::TypeModifiers::IntervalFields(fields, None) = &ty.modifiers
             && let ast::Expr::Literal(Literal::String(text), _) = e
-            && fields != "minute to second"
+            && let Some(typmod) = crdb_value::interval::typmod(fields, None)
             && ty.array_depth == 0
         {
-            let interval =
-                Interval::parse_down_to(text, fields.rsplit(' ').next().unwrap_or(fields))?;
+            let interval = Interval::parse_typed(text, typmod, false)?;
             return Ok(Typed::new(Raw::Const(Datum::Interval(interval)), SqlType::Interval));
         }
         let spec = self.cast_type(ty)?;

@@ -13,7 +13,7 @@ pub(crate) const PG_EPOCH_DAYS: i32 = 10_957;
 /// 4714-11-24 BC, the first date.
 pub const MIN_DATE: i32 = -2_440_588;
 /// 5874897-12-31, the last date.
-pub const MAX_DATE: i32 = 2_145_042_541;
+pub const MAX_DATE: i32 = 2_145_042_905;
 /// 4714-11-24 BC 00:00, the first timestamp.
 pub const MIN_TIMESTAMP: i64 = MIN_DATE as i64 * DAY;
 /// The exclusive upper limit of timestamps: the last midnight that fits, in the year 294247.

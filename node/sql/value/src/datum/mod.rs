@@ -9,7 +9,7 @@ pub mod civil;
 pub mod datetime;
 mod decimal;
 mod finite;
-mod interval;
+pub mod interval;
 pub mod json;
 mod record;
 mod text;
@@ -175,6 +175,7 @@ impl FormatSettings {
             order: self.date_order,
             utc_now: self.now_micros,
             local_now: self.local_now(),
+            strict: false,
         }
     }
 

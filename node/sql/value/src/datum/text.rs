@@ -112,7 +112,7 @@ impl Datum {
                     &settings.datetime_context(),
                 )?)
             }
-            SqlType::Interval => Self::Interval(Interval::parse(text)?),
+            SqlType::Interval => Self::Interval(Interval::parse(text, false)?),
             SqlType::Uuid => Self::Uuid(
                 *uuid::Uuid::try_parse(text.trim()).map_err(|_| invalid(ty, text))?.as_bytes(),
             ),
