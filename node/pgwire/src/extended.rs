@@ -40,7 +40,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
 
     /// Prepares a query string with at most one statement. Returns `None` if it is empty.
     async fn prepare(&mut self, query: &str, types: &[u32]) -> WorkerResult<Option<Arc<Prepared>>> {
-        let mut parsed = crdb_sqlfront::parse(query).map_err(SqlError::from)?;
+        let mut parsed = self.session.parse(query)?;
         if parsed.len() > 1 {
             let message = "cannot insert multiple commands into a prepared statement";
             return Err(SqlError::syntax(message).into());

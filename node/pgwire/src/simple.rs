@@ -68,7 +68,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             return self.simple_statement(statement, Duration::ZERO, true).await;
         }
         let began = Instant::now();
-        let statements = crdb_sqlfront::parse(text).map_err(SqlError::from)?;
+        let statements = self.session.parse(text)?;
         let parse = began.elapsed();
         if statements.is_empty() {
             self.output.empty_query();

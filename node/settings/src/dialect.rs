@@ -3,6 +3,7 @@
 //! Code asks a dialect's [`DialectRules`], and never compares dialects.
 
 use crate::value::Value;
+use crate::version::Version;
 
 /// The database whose behaviour SQL follows where PostgreSQL and CockroachDB differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -12,11 +13,15 @@ pub enum Dialect {
     CockroachDb,
     /// PostgreSQL's types of columns and catalogs, with CockroachDB's expressions.
     PostgreSql,
+    /// PostgreSQL 15.
+    PostgreSql15,
 }
 
 /// The behaviour of one dialect. A released row never changes.
 #[derive(Debug)]
 pub struct DialectRules {
+    /// The first cluster version whose nodes all know the dialect.
+    pub since: Version,
     /// Whether `INT` has 4 bytes instead of 8.
     pub has_four_byte_int: bool,
     /// Whether SERIAL draws from a sequence instead of `unique_rowid()`.
@@ -27,16 +32,32 @@ pub struct DialectRules {
     pub has_schema_wide_index_names: bool,
     /// Whether the catalogs and `version()` have PostgreSQL's form, and hide what it lacks.
     pub has_postgres_catalogs: bool,
+    /// Whether statements are parsed by PostgreSQL's precedence and forms of literals.
+    pub has_postgres_grammar: bool,
+    /// Whether literals, functions and operators have PostgreSQL's types and overloads.
+    pub has_postgres_overloads: bool,
+    /// Whether values have PostgreSQL's order and text forms.
+    pub has_postgres_values: bool,
+    /// Whether `json` is a type that keeps its text instead of a name of `jsonb`.
+    pub has_json_type: bool,
+    /// Whether row locks have PostgreSQL's four strengths, and show in `pg_locks` as there.
+    pub has_postgres_locks: bool,
     /// The session variables that have another default.
     pub defaults: &'static [(&'static str, &'static str)],
 }
 
 const COCKROACHDB: DialectRules = DialectRules {
+    since: Version::FIRST,
     has_four_byte_int: false,
     has_serial_sequences: false,
     sorts_null_last: false,
     has_schema_wide_index_names: false,
     has_postgres_catalogs: false,
+    has_postgres_grammar: false,
+    has_postgres_overloads: false,
+    has_postgres_values: false,
+    has_json_type: false,
+    has_postgres_locks: false,
     defaults: &[],
 };
 
@@ -47,13 +68,31 @@ const POSTGRESQL: DialectRules = DialectRules {
     has_schema_wide_index_names: true,
     has_postgres_catalogs: true,
     defaults: &[("autocommit_before_ddl", "off")],
+    ..COCKROACHDB
+};
+
+const POSTGRESQL_15: DialectRules = DialectRules {
+    since: Version::V0_2,
+    has_postgres_grammar: true,
+    has_postgres_overloads: true,
+    has_postgres_values: true,
+    has_json_type: true,
+    has_postgres_locks: true,
+    defaults: &[
+        ("autocommit_before_ddl", "off"),
+        ("default_transaction_isolation", "read committed"),
+        ("max_identifier_length", "63"),
+        ("server_version", "15.0"),
+        ("server_version_num", "150000"),
+    ],
+    ..POSTGRESQL
 };
 
 impl Dialect {
     /// All dialects, in the order of their declaration.
-    pub const ALL: &[Self] = &[Self::CockroachDb, Self::PostgreSql];
+    pub const ALL: &[Self] = &[Self::CockroachDb, Self::PostgreSql, Self::PostgreSql15];
     /// The names of [`Self::ALL`].
-    pub const NAMES: &[&str] = &["cockroachdb", "postgresql"];
+    pub const NAMES: &[&str] = &["cockroachdb", "postgresql", "postgresql15"];
 
     /// Returns the dialect's row of the table.
     #[must_use]
@@ -61,6 +100,7 @@ impl Dialect {
         match self {
             Self::CockroachDb => &COCKROACHDB,
             Self::PostgreSql => &POSTGRESQL,
+            Self::PostgreSql15 => &POSTGRESQL_15,
         }
     }
 

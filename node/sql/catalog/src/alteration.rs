@@ -118,6 +118,9 @@ pub struct ConversionSettings {
     pub role: u64,
     #[prost(bool, tag = "11")]
     pub escape_bytes: bool,
+    /// See [`StoredDialect`](crate::dialect_mark::StoredDialect). Written from `Version::V0_2` on.
+    #[prost(string, tag = "12")]
+    pub dialect_name: String,
 }
 
 /// A part of the table that the switch drops, with the other objects that go with it.

@@ -4,6 +4,7 @@ use crdb_settings::Dialect;
 use crdb_sqlfront::ast::{BinaryOp, Expr, UnaryOp};
 use crdb_value::names::quote_ident;
 
+use super::dialect_mark::parse_shown;
 use super::elements::{ForeignKey, IndexKeyPart, KeyAction, SecondaryIndex};
 use super::shown::ShownConstraint;
 use super::{CatalogData, SearchPath, TableDesc, operator_class};
@@ -27,18 +28,18 @@ impl Style {
 
     /// Formats a stored expression.
     pub fn expression(self, stored: &str) -> String {
-        match crdb_sqlfront::parse_expression(stored) {
-            Ok(parsed) if self.pretty => pretty(&parsed),
-            Ok(parsed) => parenthesized(&parsed),
-            Err(_) => stored.to_owned(),
+        match parse_shown(stored, self.dialect) {
+            Some(parsed) if self.pretty => pretty(&parsed),
+            Some(parsed) => parenthesized(&parsed),
+            None => stored.to_owned(),
         }
     }
 
     /// Formats a column or expression of an index, without its options.
     pub fn key_value(self, table: &TableDesc, part: &IndexKeyPart) -> String {
         let Some(stored) = &part.expression else { return column_list(table, &[part.column]) };
-        match crdb_sqlfront::parse_expression(stored) {
-            Ok(Expr::Function(_)) => self.expression(stored),
+        match parse_shown(stored, self.dialect) {
+            Some(Expr::Function(_)) => self.expression(stored),
             _ => format!("({})", self.expression(stored)),
         }
     }
@@ -202,7 +203,7 @@ fn parenthesized(e: &Expr) -> String {
             format!("({} {} {})", parenthesized(left), op.as_str(), parenthesized(right))
         }
         Expr::Unary { op: UnaryOp::Not, expr, .. } => format!("(NOT {})", parenthesized(expr)),
-        Expr::Between { expr, low, high, negated, .. } => {
+        Expr::Between { expr, low, high, symmetric: false, negated, .. } => {
             let [value, low, high] = [expr, low, high].map(|it| parenthesized(it));
             match negated {
                 false => format!("(({value} >= {low}) AND ({value} <= {high}))"),
@@ -213,6 +214,7 @@ fn parenthesized(e: &Expr) -> String {
         | Expr::Is { .. }
         | Expr::IsDistinctFrom { .. }
         | Expr::InList { .. }
+        | Expr::Between { .. }
         | Expr::Like { .. }
         | Expr::Quantified(_)
         | Expr::Collate { .. }

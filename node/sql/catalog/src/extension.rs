@@ -37,7 +37,7 @@ pub const AVAILABLE: &[AvailableExtension] = &[
         version: "1.3",
         comment: "cryptographic functions",
         relocatable: true,
-        functions: &["gen_random_bytes"],
+        functions: &["crypt", "digest", "gen_random_bytes", "gen_salt", "hmac"],
     },
     PLPGSQL,
     AvailableExtension {

@@ -77,6 +77,13 @@ crdb_settings::limits! {
         /// references; more fails with 54000. Such a match can take quadratic time and cannot
         /// yield.
         pub backtracking_bytes: usize = 8 << 10, min 64;
+        /// The maximum number of steps in one evaluation of a `jsonpath`, or in the non-linear
+        /// part of one of PostgreSQL's regular expressions; more fails with 54000. Neither can
+        /// yield.
+        pub matching_steps: u64 = 200_000_000, min 20_000_000;
+        /// The maximum cost of a bcrypt hash; more fails with 54000. Each step doubles its time,
+        /// and it cannot yield.
+        pub bcrypt_cost: u32 = 14, min 14;
         /// The maximum total size of the values that a list of expressions computes for one row;
         /// more fails with 54000.
         pub computed_bytes: usize = 512 << 20, min 512 << 20;

@@ -414,6 +414,7 @@ impl IdMap {
             names,
             outputs,
             is_postgresql,
+            dialect_name,
             is_barrier,
             runs_as_invoker,
         } = view;
@@ -427,6 +428,7 @@ impl IdMap {
             names,
             outputs,
             is_postgresql,
+            dialect_name,
             is_barrier,
             runs_as_invoker,
         })

@@ -10,6 +10,7 @@ use crdb_value::{Datum, FormatSettings, SqlType};
 
 use super::ColumnDesc;
 use super::definition::Style;
+use super::dialect_mark::parse_shown;
 
 impl ColumnDesc {
     /// Formats the column's declared default as the catalogs of a dialect show it. `user_type`
@@ -23,7 +24,7 @@ impl ColumnDesc {
         if !dialect.rules().has_postgres_catalogs {
             return declared;
         }
-        let parsed = crdb_sqlfront::parse_expression(&declared).ok();
+        let parsed = parse_shown(&declared, dialect);
         let simple = parsed.and_then(|it| match user_type {
             Some(name) => label(&it).map(|text| format!("{}::{name}", quoted(text))),
             None => simple_default(&it, self.spec.ty),
@@ -89,6 +90,7 @@ fn plain_type(name: &TypeName, column: SqlType) -> Option<SqlType> {
         "int" | "integer" if !matches!(column, SqlType::Int8 | SqlType::Array(SqlType::Int8)) => {
             SqlType::Int4
         }
+        "json" if column.element() != SqlType::Json => SqlType::Jsonb,
         "char" => return None,
         other => SqlType::from_name(other)?,
     };

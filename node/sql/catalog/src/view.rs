@@ -8,6 +8,8 @@ use crdb_settings::Dialect;
 use crdb_sqlfront::ast::{ColumnRef, Ident, ObjectName, ViewOptions};
 use prost::{Enumeration, Message};
 
+use super::dialect_mark::StoredDialect;
+
 /// The schema in the name that stands for a reference. Users cannot create it.
 const REFERENCE_SCHEMA: &str = "pg_reference";
 
@@ -25,7 +27,7 @@ pub struct ViewDesc {
     /// The names that the query itself gives its columns.
     #[prost(string, repeated, tag = "4")]
     pub outputs: Vec<String>,
-    /// Whether the view was created in the `postgresql` dialect.
+    /// Whether the view was created in the `postgresql` dialect, unless `dialect_name` tells it.
     #[prost(bool, tag = "5")]
     pub is_postgresql: bool,
     /// The tables whose primary keys determine columns that the query does not group by.
@@ -37,6 +39,9 @@ pub struct ViewDesc {
     /// The option `security_invoker`. Written from `Version::V0_2` on.
     #[prost(bool, tag = "8")]
     pub runs_as_invoker: bool,
+    /// See [`StoredDialect`]. Written from `Version::V0_2` on.
+    #[prost(string, tag = "9")]
+    pub dialect_name: String,
 }
 
 /// The place that a reference has in the query.
@@ -97,7 +102,7 @@ pub(super) fn whole_row_alias(column: &ColumnRef) -> Option<&Ident> {
 
 impl ViewDesc {
     pub fn dialect(&self) -> Dialect {
-        if self.is_postgresql { Dialect::PostgreSql } else { Dialect::CockroachDb }
+        StoredDialect(self.is_postgresql, self.dialect_name.clone()).dialect()
     }
 
     /// Adds a reference, and returns the name that stands for it.

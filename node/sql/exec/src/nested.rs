@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crdb_sql_expr::func::json::to_json;
+use crdb_sql_expr::func::json::to_jsonb;
 use crdb_sql_plan::physical::{CachedPlan, Column, StatementPlan};
 use crdb_value::{Datum, Json, Result, Row, SqlError, SqlState};
 use futures::FutureExt as _;
@@ -132,8 +132,9 @@ impl ExecCtx<'_> {
         for row in rows {
             self.yield_budget.spend().await?;
             let members = columns.iter().zip(&row);
-            let members =
-                members.map(|(it, value)| Ok((it.name.clone(), to_json(&self.eval(), value)?)));
+            let members = members.map(|(it, value)| {
+                Ok((it.name.clone(), to_jsonb(&self.info.env.format, value, it.ty)?))
+            });
             objects.push(Json::Object(members.collect::<Result<_>>()?));
         }
         let count = Json::Number(i64::try_from(count).unwrap_or(i64::MAX).into());

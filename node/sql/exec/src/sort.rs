@@ -9,11 +9,11 @@ use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::op::{NextBatch, Op, Operator};
 use super::peek::PeekableOp;
-use super::spill::{OrderedEntries, Sorter, compare_key};
+use super::spill::{OrderedEntries, Sorter};
 
 fn compare(eval: &EvalCtx<'_>, keys: &[SortKey], a: &Row, b: &Row) -> Result<Ordering> {
     for key in keys {
-        let order = compare_key(key, &*key.expr.eval_ref(eval, a)?, &*key.expr.eval_ref(eval, b)?);
+        let order = key.order.compare(&*key.expr.eval_ref(eval, a)?, &*key.expr.eval_ref(eval, b)?);
         if order.is_ne() {
             return Ok(order);
         }

@@ -1,9 +1,9 @@
 //! Set-returning functions, such as `generate_series` and `unnest`.
 
-use crdb_sql_expr::func::{json, op, regexp_matches, regexp_split};
+use crdb_sql_expr::func::op;
 use crdb_sql_expr::{EvalCtx, Expr, SrfKind, eval_all};
 use crdb_sql_runtime::memory::HeldBytes;
-use crdb_value::{Datum, Decimal, Json, Result, Row, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, Decimal, Result, Row, SqlError, SqlState, SqlType};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
@@ -55,7 +55,7 @@ impl<'p> ProjectSetOp<'p> {
         let Some(row) = self.input.next(ctx).await? else { return Ok(false) };
         for (kind, args) in self.calls {
             let args: Row = eval_all(args, &ctx.eval(), &row)?;
-            let results = call(&ctx.eval(), *kind, &args)?;
+            let results = call(*kind, &args)?;
             if let Results::List(values) = &results {
                 ctx.hold(&mut self.held, size_of_val(values.as_slice()))?;
             }
@@ -161,7 +161,7 @@ fn zero_step_error() -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
 }
 
-fn call(eval: &EvalCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Results> {
+fn call(kind: SrfKind, args: &[Datum]) -> Result<Results> {
     use SrfKind::{SeriesNumeric, SeriesTimestamp, SeriesTimestampTz};
     let series = |from, to, step| Series::new(from, to, step).map(Results::Series);
     let values = match (kind, args) {
@@ -177,30 +177,7 @@ fn call(eval: &EvalCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Results> {
             return series(from, to, step.clone());
         }
         (SrfKind::Unnest, [Datum::Array(array)]) => array.items.clone(),
-        (SrfKind::Subscripts, [Datum::Array(array), Datum::Int(1)]) => {
-            (1..).take(array.items.len()).map(Datum::Int).collect()
-        }
-        (SrfKind::RegexpMatches, _) => regexp_matches(eval, args)?,
-        (SrfKind::RegexpSplit, _) => regexp_split(eval, args)?,
-        (_, [Datum::Json(value)]) => json_members(kind, value)?,
         _ => Vec::new(),
     };
     Ok(Results::List(values.into_iter()))
-}
-
-fn json_members(kind: SrfKind, value: &Json) -> Result<Vec<Datum>> {
-    use SrfKind::{JsonElements, JsonElementsText, JsonKeys, JsonValues, JsonValuesText};
-    Ok(match (kind, value) {
-        (JsonElements, Json::Array(items)) => items.iter().cloned().map(Datum::json).collect(),
-        (JsonElementsText, Json::Array(items)) => items.iter().map(json::as_text).collect(),
-        (JsonElements | JsonElementsText, _) => return Err(not_json_error("an array")),
-        (JsonKeys, Json::Object(map)) => map.keys().map(|key| Datum::text(key.as_str())).collect(),
-        (JsonValues, Json::Object(map)) => map.values().cloned().map(Datum::json).collect(),
-        (JsonValuesText, Json::Object(map)) => map.values().map(json::as_text).collect(),
-        _ => return Err(not_json_error("an object")),
-    })
-}
-
-fn not_json_error(wanted: &str) -> SqlError {
-    SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("the JSON value is not {wanted}"))
 }

@@ -12,6 +12,13 @@ pub enum CmpOp {
 }
 
 impl CmpOp {
+    pub const ALL: [Self; 6] = [Self::Eq, Self::NotEq, Self::Lt, Self::LtEq, Self::Gt, Self::GtEq];
+
+    /// Returns the operator with this spelling.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|op| op.as_str() == name)
+    }
+
     /// Whether operands that compare as `order` satisfy the operator.
     pub fn is_satisfied_by(self, order: std::cmp::Ordering) -> bool {
         match self {

@@ -1,8 +1,9 @@
 //! The inputs of an expression other than its row: parameters, outer rows and subquery results.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use crdb_value::{Datum, Result, Row, SqlError};
+use crdb_value::{Datum, Fields, FormatSettings, Result, Row, Semantics, SqlError, SqlType};
 
 use super::env::Env;
 use super::slot_rows::SlotRows;
@@ -18,6 +19,33 @@ pub enum SlotValue {
     Failed(SqlError),
 }
 
+/// The facts about a call that the values of its arguments do not tell.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Binding {
+    pub args: Vec<SqlType>,
+    pub result: SqlType,
+    /// The fields of the result, if it is a record.
+    pub fields: Option<Fields>,
+    /// The semantics of the dialect in which the call was written.
+    pub semantics: Semantics,
+}
+
+impl Binding {
+    pub const NONE: Self = Self {
+        args: Vec::new(),
+        result: SqlType::Unknown,
+        fields: None,
+        semantics: Semantics::Cockroach,
+    };
+
+    /// Returns the type of an argument.
+    pub(crate) fn arg(&self, at: usize) -> SqlType {
+        self.args.get(at).copied().unwrap_or(SqlType::Unknown)
+    }
+}
+
+static NO_BINDING: Binding = Binding::NONE;
+
 /// The inputs of an expression other than its row.
 pub struct EvalCtx<'a> {
     pub env: &'a Env,
@@ -29,12 +57,24 @@ pub struct EvalCtx<'a> {
     pub slots: &'a [SlotValue],
     /// The values of the nearest `Let`.
     pub bound: &'a [Datum],
+    /// The binding of the function that is being called, if it has one.
+    pub binding: &'a Binding,
 }
 
 impl<'a> EvalCtx<'a> {
     /// Creates a context without parameters, outer rows or subqueries.
     pub fn new(env: &'a Env) -> Self {
-        Self { env, params: &[], outer: &[], slots: &[], bound: &[] }
+        Self { env, params: &[], outer: &[], slots: &[], bound: &[], binding: &NO_BINDING }
+    }
+
+    /// Whether the function that is being called has PostgreSQL's semantics.
+    pub(crate) fn is_postgres(&self) -> bool {
+        self.binding.semantics.is_postgres()
+    }
+
+    /// Returns the session's settings under the semantics of the function that is being called.
+    pub(crate) fn format(&self) -> Cow<'a, FormatSettings> {
+        self.env.format.under(self.binding.semantics)
     }
 
     /// Returns the rows of an uncorrelated subquery.

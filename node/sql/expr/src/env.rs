@@ -10,12 +10,13 @@ use crdb_settings::Dialect;
 use crdb_sql_catalog::limits::Limits;
 use crdb_sql_catalog::role::{ROOT_ROLE, RoleId, undefined_role};
 use crdb_sql_catalog::{CatalogData, Identity, NO_ROLE, Need, Rights, SearchPath, denied};
-use crdb_value::{FormatSettings, Result, SqlError, SqlState};
+use crdb_value::{FormatSettings, Result, Semantics, SqlError, SqlState};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::Vars;
+use super::func::json::canonical_path;
 
 const NODE_USER: &str = "node";
 
@@ -31,7 +32,7 @@ pub struct Env {
     pub database: String,
     pub session_id: u64,
     /// Whether the node evaluates for itself, as in a job, and so has no client's variables.
-    pub(crate) is_detached: bool,
+    pub is_detached: bool,
     pub vars: Vars,
     pub dialect: Dialect,
     pub format: FormatSettings,
@@ -46,6 +47,8 @@ pub struct Env {
     txn_identity: Arc<OnceLock<TxnIdentity>>,
     /// The pending `set_config` calls, which the session applies when the statement ends.
     pub changes: Arc<Mutex<Vec<VarChange>>>,
+    /// The generator of `random()`, once the session has called `setseed`.
+    pub(crate) seeded: Arc<Mutex<Option<StdRng>>>,
 }
 
 /// A call of `set_config`.
@@ -107,19 +110,25 @@ impl Env {
             is_detached: false,
             vars,
             dialect: Dialect::default(),
-            format: FormatSettings::default(),
+            format: FormatSettings { jsonpath_input: Some(canonical_path), ..Default::default() },
             catalog: None,
             path: Arc::default(),
             statement_micros: 0,
             txn: TxnVariables::none(),
             txn_identity: Arc::default(),
             changes: Arc::default(),
+            seeded: Arc::default(),
         }
     }
 
     /// Creates the environment for work without a session.
     pub fn detached(node: Arc<NodeEnv>) -> Self {
         Self { is_detached: true, ..Self::new(node, NODE_USER.to_owned(), 0, Vars::default()) }
+    }
+
+    /// Sets the dialect, and with it the semantics of the values that clients send and get.
+    pub fn set_dialect(&mut self, dialect: Dialect) {
+        (self.dialect, self.format.semantics) = (dialect, semantics_of(dialect));
     }
 
     /// Whether it is that of a session, or of a job that has stored its statement's user.
@@ -211,6 +220,11 @@ impl Env {
             self.txn_identity = Arc::default();
         }
     }
+}
+
+/// Returns the semantics of a dialect's values.
+pub fn semantics_of(dialect: Dialect) -> Semantics {
+    if dialect.rules().has_postgres_values { Semantics::Postgres } else { Semantics::Cockroach }
 }
 
 /// Returns the `pg_backend_pid()` of a session id.

@@ -21,7 +21,7 @@ fn is_identical(a: &Datum, b: &Datum) -> bool {
         }
         (Datum::Decimal(a), Datum::Decimal(b)) => a == b && a.to_string() == b.to_string(),
         (Datum::Json(a), Datum::Json(b)) => a == b && a.to_string() == b.to_string(),
-        (Datum::Array(a), Datum::Array(b)) => all(&a.items, &b.items),
+        (Datum::Array(a), Datum::Array(b)) => a.shape() == b.shape() && all(&a.items, &b.items),
         (Datum::Record(a), Datum::Record(b)) => all(&a.values, &b.values),
         _ => discriminant(a) == discriminant(b) && a == b,
     }
@@ -79,7 +79,7 @@ impl<U: PartialEq> PartialEq for Expr<U> {
             Quantified { left: a, op: b, array: c, all: d }
             Case { branches: a, otherwise: b }
             Coalesce { 0: a }
-            Cast { expr: a, from: b, to: c, explicit: d }
+            Cast { expr: a, from: b, to: c, explicit: d, semantics: e }
             Array { elem: a, items: b }
             Record { 0: a, 1: b }
             Subscript { 0: a, 1: b }

@@ -66,10 +66,9 @@ fn checked_record(ctx: &EvalCtx<'_>, record: Record) -> Result<Datum> {
 
 fn member<'a>(whole: &'a Datum, index: &Datum) -> Option<&'a Datum> {
     let Datum::Int(index) = index else { return None };
-    let at = usize::try_from(*index).ok()?.checked_sub(1)?;
     match whole {
-        Datum::Array(array) => array.items.get(at),
-        Datum::Record(record) => record.values.get(at),
+        Datum::Array(array) => array.get(&[*index]),
+        Datum::Record(record) => record.values.get(usize::try_from(*index).ok()?.checked_sub(1)?),
         _ => None,
     }
 }
@@ -214,10 +213,12 @@ impl Expr {
                 }
                 Datum::Null
             }
-            Self::Cast { expr, from, to, explicit } => {
-                let value = expr.eval_ref(ctx, row)?;
-                let value = cast::cast(&value, *from, to.ty, &ctx.env.format)?;
-                cast::apply_typmod(value, *to, *explicit)?
+            Self::Cast { expr, from, to, explicit, semantics } => {
+                let format = match cast::depends_on_semantics(*from, to.ty) {
+                    true => ctx.env.format.under(*semantics),
+                    false => Cow::Borrowed(&ctx.env.format),
+                };
+                cast::cast_to_spec(&*expr.eval_ref(ctx, row)?, (*from, *to), *explicit, &format)?
             }
             Self::Array { elem, items } => {
                 let items = eval_all(items, ctx, row)?;
@@ -308,7 +309,10 @@ impl Expr {
             values.push(value);
         }
         check_size(ctx, &values)?;
-        (func.0.f)(ctx, &values)
+        match &func.1 {
+            None => (func.0.f)(ctx, &values),
+            Some(binding) => (func.0.f)(&EvalCtx { binding, ..*ctx }, &values),
+        }
     }
 }
 

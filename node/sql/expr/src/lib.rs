@@ -15,16 +15,19 @@ pub mod func;
 pub(crate) mod like;
 pub(crate) mod posix;
 pub mod program;
+mod regex;
 mod slot_rows;
 mod vars;
 mod walk;
 
+use std::cmp::Ordering;
 use std::convert::Infallible;
+use std::sync::Arc;
 
 pub use comparison::CmpOp;
-pub use context::{EvalCtx, SlotValue};
-use crdb_value::{Datum, Fields, SqlType, TypeSpec};
-pub use env::{Env, NodeEnv, RandomState, TxnVariables, VarChange, backend_pid};
+pub use context::{Binding, EvalCtx, SlotValue};
+use crdb_value::{Datum, Fields, Semantics, SqlType, TypeSpec};
+pub use env::{Env, NodeEnv, RandomState, TxnVariables, VarChange, backend_pid, semantics_of};
 pub use eval::{eval_all, srf_not_allowed};
 pub(crate) use slot_rows::any_all;
 pub use slot_rows::{RowTest, SlotRows, compare_rows};
@@ -33,13 +36,30 @@ pub use vars::{DUMPED_DIALECT, Vars};
 use crate::func::agg::AggKind;
 use crate::func::{BinaryFn, Builtin};
 
-/// A reference to a built-in function, compared by identity.
-#[derive(Clone, Copy)]
-pub struct FuncRef(pub &'static Builtin);
+/// A reference to a built-in function, compared by identity, with its binding if it reads one.
+#[derive(Clone)]
+pub struct FuncRef(pub &'static Builtin, pub Option<Arc<Binding>>);
+
+impl FuncRef {
+    /// Refers to a function that reads no binding.
+    pub fn new(function: &'static Builtin) -> Self {
+        Self(function, None)
+    }
+
+    /// Refers to a function with the parts of `binding` that it reads. Calls that differ only in
+    /// the others are then equal, so that an index serves the queries of all dialects.
+    pub fn bound(function: &'static Builtin, binding: Binding) -> Self {
+        let semantics =
+            if function.binds_semantics { binding.semantics } else { Semantics::default() };
+        let kept =
+            Binding { semantics, ..if function.binds_types { binding } else { Binding::NONE } };
+        Self(function, (kept != Binding::NONE).then(|| Arc::new(kept)))
+    }
+}
 
 impl PartialEq for FuncRef {
     fn eq(&self, other: &Self) -> bool {
-        std::ptr::eq(self.0, other.0)
+        std::ptr::eq(self.0, other.0) && self.1 == other.1
     }
 }
 
@@ -74,32 +94,39 @@ pub enum SrfKind {
     SeriesTimestamp,
     /// `generate_series` of `timestamptz` values by an interval.
     SeriesTimestampTz,
-    /// `unnest`.
+    /// `unnest`. Other functions return their rows as an array, which this expands.
     Unnest,
-    /// `generate_subscripts`.
-    Subscripts,
-    /// `regexp_matches`.
-    RegexpMatches,
-    /// `regexp_split_to_table`.
-    RegexpSplit,
-    /// `jsonb_array_elements`.
-    JsonElements,
-    /// `jsonb_array_elements_text`.
-    JsonElementsText,
-    /// `jsonb_object_keys`.
-    JsonKeys,
-    /// The column `value` of `jsonb_each`.
-    JsonValues,
-    /// The column `value` of `jsonb_each_text`.
-    JsonValuesText,
+}
+
+/// The order of one sort key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyOrder {
+    pub descending: bool,
+    pub nulls_first: bool,
+    /// See [`Semantics::for_order_of`].
+    pub semantics: Semantics,
+}
+
+impl KeyOrder {
+    /// The order of an ascending index.
+    pub const STORED: Self =
+        Self { descending: false, nulls_first: true, semantics: Semantics::Cockroach };
+
+    pub fn compare(self, a: &Datum, b: &Datum) -> Ordering {
+        match (a.is_null(), b.is_null()) {
+            (false, false) if self.descending => b.compare(a, self.semantics),
+            (false, false) => a.compare(b, self.semantics),
+            (a, b) if self.nulls_first => b.cmp(&a),
+            (a, b) => a.cmp(&b),
+        }
+    }
 }
 
 /// One key of a sort order.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SortKey {
     pub expr: Expr,
-    pub descending: bool,
-    pub nulls_first: bool,
+    pub order: KeyOrder,
 }
 
 /// A typed scalar expression. In the analyzer, `U` holds unplanned aggregates and subqueries. In a
@@ -165,6 +192,8 @@ pub enum Expr<U = Infallible> {
         from: SqlType,
         to: TypeSpec,
         explicit: bool,
+        /// See [`Semantics::for_cast`].
+        semantics: Semantics,
     },
     Array {
         elem: SqlType,

@@ -85,11 +85,29 @@ pub(super) fn translate(pattern: &str, flags: Flags) -> Translated {
                 backtracks = true;
                 out.push(c);
             }
+            '[' if let Some(rest) = chars.as_str().strip_prefix("[:<:]]") => {
+                out.push_str(r"\b{start}");
+                chars = rest.chars();
+            }
+            '[' if let Some(rest) = chars.as_str().strip_prefix("[:>:]]") => {
+                out.push_str(r"\b{end}");
+                chars = rest.chars();
+            }
+            // `fancy-regex` accepts such bounds, and never matches. A reversed range is an error.
+            '{' if has_reversed_bounds(chars.as_str()) => out.push_str("[9-0]"),
             '[' => chars = bracket(chars.as_str(), flags, &mut out).chars(),
             c => out.push(c),
         }
     }
     Translated { source: out, backtracks }
+}
+
+/// Whether the text after a `{` begins with bounds such as `3,1}`.
+fn has_reversed_bounds(text: &str) -> bool {
+    let end = text.find(|c: char| !c.is_ascii_digit() && c != ',').unwrap_or(text.len());
+    let (bounds, rest) = text.split_at(end);
+    let bounds = bounds.split_once(',').filter(|_| rest.starts_with('}'));
+    matches!(bounds.map(|it| (it.0.parse::<u32>(), it.1.parse::<u32>())), Some((Ok(low), Ok(high))) if low > high)
 }
 
 /// Translates a bracket expression from after its `[`, and returns the rest of `text`.

@@ -7,14 +7,6 @@ use crdb_value::{Datum, Result, SqlType};
 use super::Expr;
 use crate::func::Ret;
 
-/// Returns the element type of an array, or any other type unchanged.
-fn element(ty: SqlType) -> SqlType {
-    match ty {
-        SqlType::Array(elem) => *elem,
-        ty => ty,
-    }
-}
-
 /// Calls `$f` for each child, through a shared or a mutable reference.
 macro_rules! each_child {
     ($expr:expr, $f:ident) => {
@@ -151,15 +143,18 @@ impl<U> Expr<U> {
             | Self::InSlot { .. } => true,
             // A function may show an enum's label, which is not known for a stored expression.
             Self::Call(f, args) => {
-                let shows_label = matches!(f.0.ret, Ret::T(SqlType::Text | SqlType::Jsonb))
-                    && args.iter().any(Self::has_enum_constant);
+                let shows_label =
+                    matches!(f.0.ret, Ret::T(SqlType::Text | SqlType::Json | SqlType::Jsonb))
+                        && args.iter().any(Self::has_enum_constant);
                 f.0.volatile || f.0.stable || shows_label
             }
             // The text forms of times depend on the session, and texts such as `'now'` on the
             // clock.
             Self::Cast { from, to, .. } => {
-                let (from, to) = (element(*from), element(to.ty));
-                from.category() != to.category() && !from.is_number() || to.is_oid()
+                let (from, to) = (from.element(), to.ty.element());
+                from.category() != to.category() && !from.is_number()
+                    || to.is_oid()
+                    || to == SqlType::TimeTz
             }
             _ => false,
         })

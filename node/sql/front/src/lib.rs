@@ -28,5 +28,5 @@ pub use error::{ParseError, ParseErrorKind};
 pub use fingerprint::fingerprint;
 pub use keywords::{RESERVED, is_keyword, is_reserved};
 pub use limits::{MAX_DEPTH, MAX_TOKENS};
-pub use parser::{Parsed, parse, parse_expression};
+pub use parser::{Grammar, Parsed, parse, parse_expression, parse_in};
 pub use template::Template;

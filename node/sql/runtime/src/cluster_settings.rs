@@ -1,7 +1,7 @@
 //! The node's copy of the cluster settings, and the checks of the cluster version.
 
 use crdb_keys::layout;
-use crdb_settings::{CLUSTER_VERSION, Version};
+use crdb_settings::{CLUSTER_VERSION, Dialect, Version};
 use crdb_value::{Result, SqlError, SqlState};
 
 use crate::kv::{Batch, sql};
@@ -46,6 +46,24 @@ impl NodeRuntime {
             return Ok(());
         }
         Err(self.version_error(needed, what))
+    }
+
+    /// Like [`Self::require_version`], by the version that this node knows already.
+    pub fn check_version(&self, needed: Version, what: &str) -> Result<()> {
+        match self.settings.get(CLUSTER_VERSION) >= needed {
+            true => Ok(()),
+            false => Err(self.version_error(needed, what)),
+        }
+    }
+
+    /// Fails if a node of the cluster may not know the dialect with a name.
+    pub fn check_dialect(&self, name: &str) -> Result<()> {
+        match Dialect::named(&name.to_ascii_lowercase()).map(|it| it.rules().since) {
+            Some(since) if since > Version::FIRST => {
+                self.check_version(since, "sessions in this dialect")
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the error for a feature that needs a later cluster version.

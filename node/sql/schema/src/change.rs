@@ -31,6 +31,8 @@ pub struct Change {
     pub(super) dropped: Vec<DroppedKeys>,
     /// The records of the jobs that the change starts or advances.
     pub jobs: Vec<JobWrite>,
+    /// A type of a written table that needs `Version::V0_2`.
+    new_types: Option<&'static str>,
 }
 
 /// The OIDs of the system's own relations, which no descriptor gets as its id.
@@ -61,6 +63,7 @@ impl Change {
             ids_taken: 0,
             dropped: Vec::new(),
             jobs: Vec::new(),
+            new_types: None,
         }
     }
 
@@ -91,6 +94,14 @@ impl Change {
             .with_hint("Change fewer tables at once, or shorten their defaults."))
     }
 
+    /// Fails if a node of the cluster may be unable to read the tables that it writes.
+    pub(super) async fn check_version(&self, node: &NodeRuntime) -> Result<()> {
+        match self.new_types {
+            Some(what) => Box::pin(node.require_version(Version::V0_2, what)).await,
+            None => Ok(()),
+        }
+    }
+
     pub fn take_id(&mut self) -> u64 {
         let id = if SYSTEM_OIDS.contains(&self.next_id) { SYSTEM_OIDS.end } else { self.next_id };
         (self.next_id, self.ids_taken) = (id + 1, self.ids_taken + 1);
@@ -110,6 +121,7 @@ impl Change {
     }
 
     pub(super) fn put_table(&mut self, table: &TableDesc) {
+        self.new_types = self.new_types.or_else(|| table.types_new_in_0_2());
         self.writes.push((layout::descriptor_key(table.id), Some(table.encode())));
     }
 
@@ -244,6 +256,7 @@ impl SchemaChanger {
                 }
                 Decision::Publish(change, value) => (change, value),
             };
+            change.check_version(&self.node).await?;
             snapshot.check_writes_unreserved(&change.writes)?;
             self.schedule_deletion(&snapshot, &mut change, now);
             let version = snapshot.version() + 1;

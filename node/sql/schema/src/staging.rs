@@ -84,6 +84,7 @@ impl TxnChanger<'_> {
                     continue;
                 }
             };
+            change.check_version(&self.txn.node).await?;
             if change.changed_keys().zones {
                 change.omit_region_zones(&snapshot)?;
             }

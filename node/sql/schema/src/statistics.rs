@@ -14,7 +14,7 @@ use crdb_kv::{ReadOptions, TxnError, TxnOptions};
 use crdb_settings::{AUTOMATIC_STATISTICS, CLUSTER_VERSION, Version};
 use crdb_sql_catalog::distribution::{Distribution, Sample};
 use crdb_sql_catalog::elements::{ColumnStatistics, ExpressionStatistics, Statistics};
-use crdb_sql_catalog::encoding::{RowDecoder, is_key_type};
+use crdb_sql_catalog::encoding::{RowDecoder, is_container_type, is_key_type};
 use crdb_sql_catalog::{CatalogData, DescState, TableDesc};
 use crdb_sql_expr::{EvalCtx, Expr};
 use crdb_sql_plan::analyze::readable_indexes;
@@ -23,7 +23,7 @@ use crdb_sql_runtime::context::SessionInfo;
 use crdb_sql_runtime::kv::{Batch, Reply, txn_error};
 use crdb_sql_runtime::stale_tables::Staleness;
 use crdb_sql_runtime::yield_budget::YieldBudget;
-use crdb_value::{Datum, Result};
+use crdb_value::{Datum, Result, SqlType};
 
 use super::SchemaChanger;
 use super::change::{Change, Decision};
@@ -48,6 +48,11 @@ fn is_locked(catalog: &CatalogData, table: &TableDesc) -> bool {
 struct Sketch {
     smallest: BTreeSet<u64>,
     nulls: u64,
+}
+
+/// Whether the values of a column are sampled. Arrays and `jsonb` are too costly to decode.
+fn has_statistics(ty: SqlType) -> bool {
+    is_key_type(ty) && !is_container_type(ty)
 }
 
 impl Sketch {
@@ -176,7 +181,7 @@ impl SchemaChanger {
     ) -> Result<Unblocked<Statistics>> {
         let expressions = self.indexed_expressions(table).await?;
         let mut wanted: Vec<bool> =
-            table.columns.iter().map(|column| is_key_type(column.spec.ty)).collect();
+            table.columns.iter().map(|column| has_statistics(column.spec.ty)).collect();
         // The values of the expressions follow the columns.
         let width = wanted.len();
         let mut sampled = self.sampled_columns(table, &wanted);
@@ -220,7 +225,8 @@ impl SchemaChanger {
             });
         }
         let computed = expressions.into_iter().zip(all.split_off(width));
-        let columns = all.into_iter().zip(&table.columns).filter(|(_, it)| is_key_type(it.spec.ty));
+        let columns =
+            all.into_iter().zip(&table.columns).filter(|(_, it)| has_statistics(it.spec.ty));
         Ok(Ok(Statistics {
             rows,
             collected_nanos: self.node.clock.wall_nanos(),

@@ -85,7 +85,8 @@ impl Session {
                 self.role_change(options, params, &mut result.notices)?
             }
             AccessStatement::RoleDefault { role, name, value, .. } => {
-                let default = Some(variable_change(name.as_deref(), value, role.is_some())?);
+                let default =
+                    Some(variable_change(&self.info.node, name.as_deref(), value, role.is_some())?);
                 RoleChange { default, ..RoleChange::default() }
             }
             _ => RoleChange::default(),

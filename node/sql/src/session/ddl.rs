@@ -337,7 +337,7 @@ impl Session {
     }
 
     async fn set_database_default(&self, set: &ast::SetDatabaseDefault) -> Result<Vec<String>> {
-        let change = variable_change(set.name.as_deref(), &set.value, false);
+        let change = variable_change(&self.info.node, set.name.as_deref(), &set.value, false);
         let change = change.map_err(|error| error.with_position(set.pos.0))?;
         let edit =
             |defaults: &mut std::collections::BTreeMap<String, String>| change.apply(defaults);

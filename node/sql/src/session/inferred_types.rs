@@ -51,7 +51,7 @@ impl Session {
         if !may_be_outdated {
             return Ok(());
         }
-        let given = given_types(snapshot, &unnamed.param_oids)?;
+        let given = given_types(snapshot, &unnamed.param_oids, self.info.env.dialect)?;
         let current = self.analyze(snapshot, &prepared.parsed, &given)?.param_types;
         match prepared.param_types.iter().zip(current).all(|(old, new)| reads_alike(*old, new)) {
             true => Ok(()),

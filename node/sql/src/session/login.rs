@@ -8,6 +8,7 @@ use crdb_sql_catalog::{CatalogData, DatabaseDesc, Need};
 use crdb_sql_expr::{DUMPED_DIALECT, Vars};
 use crdb_sql_plan::analyze::undefined_database;
 use crdb_sql_runtime::catalog_cache::Snapshot;
+use crdb_sql_runtime::node::NodeRuntime;
 use crdb_sql_schema::VariableChange;
 use crdb_sqlfront::ast::SetValue;
 use crdb_value::{Result, SqlError, SqlState};
@@ -18,6 +19,7 @@ use super::{Notice, Session, Severity};
 
 /// Checks the SET or RESET of a default. Only that `of_role` may choose a role.
 pub(super) fn variable_change(
+    node: &NodeRuntime,
     name: Option<&str>,
     value: &SetValue,
     of_role: bool,
@@ -34,6 +36,9 @@ pub(super) fn variable_change(
     let SetValue::Values(values) = value else { return Ok(VariableChange::Reset(name.to_owned())) };
     let text =
         setting_list(name, values.iter().map(|it| setting_text(name, it)).collect::<Result<_>>()?);
+    if name == "dialect" {
+        node.check_dialect(&text)?;
+    }
     Ok(VariableChange::Set(name.to_owned(), Vars::default().check(name, &text)?))
 }
 

@@ -72,7 +72,7 @@ use crdb_kv::AsOf;
 use crdb_settings::{DEFAULT_DIALECT, RESULTS_BUFFER_SIZE};
 use crdb_sql_catalog::{CatalogData, DEFAULT_DATABASE, Identity, PathSource, Rights, SearchPath};
 use crdb_sql_expr::func::version_text;
-use crdb_sql_expr::{Env, Vars, backend_pid};
+use crdb_sql_expr::{DUMPED_DIALECT, Env, Vars, backend_pid};
 use crdb_sql_plan::physical::{PlanSettings, UnnamedStatement};
 use crdb_sql_runtime::activity::{
     CancelFlag, ClientInfo, SessionGuard, StatementGuard, StatementText, WriteFlag, format_id,
@@ -276,6 +276,9 @@ impl Session {
     }
 
     fn set_variable(&mut self, name: &str, value: &str) -> Result<Option<(String, String)>> {
+        if name.eq_ignore_ascii_case("dialect") || name == DUMPED_DIALECT {
+            self.info.node.check_dialect(value)?;
+        }
         let changed = self.info.env.vars.set(name, value)?;
         self.apply_variables()?;
         Ok(changed)
@@ -292,7 +295,7 @@ impl Session {
     fn apply_variables(&mut self) -> Result<()> {
         let vars = &self.info.env.vars;
         vars.get("database")?.clone_into(&mut self.info.env.database);
-        self.info.env.dialect = vars.dialect();
+        self.info.env.set_dialect(self.info.env.vars.dialect());
         self.resolve_path();
         let vars = &self.info.env.vars;
         let order = vars.get("datestyle")?.rsplit(", ").next().unwrap_or_default();

@@ -115,7 +115,7 @@ impl Session {
         if let Some(prepared) = self.cached(text, param_oids) {
             return check_kind(&prepared.parsed.statement).map(|()| prepared);
         }
-        let Ok([parsed]) = <[_; 1]>::try_from(crdb_sqlfront::parse(text)?) else {
+        let Ok([parsed]) = <[_; 1]>::try_from(self.parse(text)?) else {
             return Err(SqlError::syntax("a nested statement must be exactly one statement"));
         };
         check_kind(&parsed.statement)?;

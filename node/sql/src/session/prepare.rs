@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use crdb_settings::Dialect;
 use crdb_sql_plan::analyze::Analyzed;
 use crdb_sql_plan::physical::{
     CachedPlan, Column, ParameterUse, PlanTables, Prepared, StatementPlan,
@@ -12,7 +13,7 @@ use crdb_sql_runtime::activity::StatementText;
 use crdb_sql_runtime::catalog_cache::{PRIVATE_VERSION, Snapshot};
 use crdb_sql_schema::DeadlockCheck;
 use crdb_sqlfront::ast::Statement;
-use crdb_sqlfront::{Parsed, Template};
+use crdb_sqlfront::{Grammar, Parsed, Template};
 use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 use parking_lot::Mutex;
 
@@ -31,10 +32,15 @@ const CONSTANT_BYTES_PER_TEXT_BYTE: usize = 256;
 const REVALIDATE: &str = "RevalidateCachedQuery";
 
 /// Resolves the parameter types that a client has specified.
-pub(super) fn given_types(snapshot: &Snapshot, oids: &[u32]) -> Result<Vec<Option<SqlType>>> {
+pub(super) fn given_types(
+    snapshot: &Snapshot,
+    oids: &[u32],
+    dialect: Dialect,
+) -> Result<Vec<Option<SqlType>>> {
+    let known = |ty: SqlType| if dialect.rules().has_json_type { ty } else { ty.json_as_jsonb() };
     let resolve = |oid: &u32| match oid {
         0 | 705 => Ok(None),
-        oid => snapshot.type_by_oid(*oid).map(Some).ok_or_else(|| {
+        oid => snapshot.type_by_oid(*oid).map(known).map(Some).ok_or_else(|| {
             SqlError::new(SqlState::UNDEFINED_OBJECT, format!("unknown oid type: {oid}"))
                 .with_hint("Send the parameter as text with type 0.")
         }),
@@ -43,6 +49,13 @@ pub(super) fn given_types(snapshot: &Snapshot, oids: &[u32]) -> Result<Vec<Optio
 }
 
 impl Session {
+    /// Parses a client's text in the grammar of the session's dialect.
+    pub fn parse(&self, text: &str) -> Result<Vec<Parsed>> {
+        let is_postgres = self.info.env.dialect.rules().has_postgres_grammar;
+        let grammar = if is_postgres { Grammar::Postgres } else { Grammar::Cockroach };
+        Ok(crdb_sqlfront::parse_in(text, grammar)?)
+    }
+
     /// Analyzes a statement. `param_oids` are the types that the client gave for `$1`, `$2` and so
     /// on, where 0 means infer.
     pub async fn prepare(&mut self, parsed: &Arc<Parsed>, param_oids: &[u32]) -> Result<Prepared> {
@@ -126,7 +139,8 @@ impl Session {
                 fingerprint: OnceLock::new(),
             });
         }
-        self.prepare_with(parsed, |snapshot| given_types(snapshot, param_oids)).await
+        let dialect = self.info.env.dialect;
+        self.prepare_with(parsed, |snapshot| given_types(snapshot, param_oids, dialect)).await
     }
 
     /// Analyzes a statement whose first parameters have the `given` types.
@@ -274,7 +288,7 @@ impl Session {
     /// skipped, so that every analysis error refers to a text as the client sent it.
     pub async fn cache_template(&mut self, text: &str) {
         let Some((template, oids)) = self.template(text) else { return };
-        let parsed = crdb_sqlfront::parse(&template.text).ok().and_then(|mut all| all.pop());
+        let parsed = self.parse(&template.text).ok().and_then(|mut all| all.pop());
         let Some(parsed) = parsed.filter(|parsed| !has_as_of(&parsed.statement)) else { return };
         if let Ok(prepared) = self.try_prepare(&Arc::new(parsed), &oids).await
             && !self.plans_by_numbers(&prepared)
@@ -303,7 +317,11 @@ impl Session {
     fn template(&self, text: &str) -> Option<(Template, Vec<u32>)> {
         let is_short = text.len() <= self.info.node.limits.plan_text_bytes;
         let template = is_short.then(|| Template::of(text))??;
-        let oids = vec![SqlType::Int8.oid(); template.numbers.len()];
+        let has_int4 = self.info.env.dialect.rules().has_postgres_overloads;
+        let oids = Vec::from_iter(template.numbers.iter().map(|it| match i32::try_from(*it) {
+            Ok(_) if has_int4 => SqlType::Int4.oid(),
+            _ => SqlType::Int8.oid(),
+        }));
         Some((template, oids))
     }
 

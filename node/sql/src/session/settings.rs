@@ -4,7 +4,7 @@
 //! change at once, and the others at their next poll.
 
 use crdb_keys::layout;
-use crdb_settings::Kind;
+use crdb_settings::{Dialect, Kind};
 use crdb_sql_runtime::audit::AuditEvent;
 use crdb_sql_runtime::kv::Batch;
 use crdb_sqlfront::ast;
@@ -61,6 +61,9 @@ impl SqlNode {
             let message = format!("invalid value for cluster setting {}: {error}", setting.name);
             SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
         })?;
+        if setting.kind == Kind::Enum(Dialect::NAMES) {
+            text.iter().try_for_each(|name| self.runtime.check_dialect(name))?;
+        }
         if setting.kind == Kind::OptionalVersion {
             // The only canonical text that is no version is the empty one.
             self.upgrader.hold_version(text.and_then(|text| text.parse().ok()), event).await?;

@@ -3,7 +3,7 @@
 use crdb_settings::Dialect;
 use crdb_sql_catalog::definition::Style;
 use crdb_sql_catalog::elements::{IndexKeyPart, SecondaryIndex};
-use crdb_sql_catalog::{TableDesc, collation, index_oid, operator_class};
+use crdb_sql_catalog::{TableDesc, collation, dialect_mark, index_oid, operator_class};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast;
 use crdb_value::system_names::{PG_CATALOG_OID, ROOT_OID};
@@ -23,8 +23,11 @@ pub(super) fn access_method(dialect: Dialect) -> (u32, &'static str) {
 pub(super) fn key_name(table: &TableDesc, part: &IndexKeyPart) -> String {
     match part.expression.as_deref().map(crdb_sqlfront::parse_expression) {
         None => table.column_with_id(part.column).map(|it| it.name.clone()).unwrap_or_default(),
-        Some(Ok(ast::Expr::Function(call))) => call.name.last().as_str().to_owned(),
-        Some(_) => "expr".to_owned(),
+        Some(Ok(e)) => match dialect_mark::split(&e).1 {
+            ast::Expr::Function(call) => call.name.last().as_str().to_owned(),
+            _ => "expr".to_owned(),
+        },
+        Some(Err(_)) => "expr".to_owned(),
     }
 }
 

@@ -109,26 +109,32 @@ impl RelationNames for CatalogNames {
     }
 
     fn function_oid(&self, name: &str) -> Option<u32> {
-        procs::oid_of(name)
+        procs::oid_of(name, self.dialect)
     }
 
     fn integer_type(&self) -> SqlType {
         if self.dialect.rules().has_four_byte_int { SqlType::Int4 } else { SqlType::Int8 }
     }
 
+    fn json_type(&self) -> SqlType {
+        if self.dialect.rules().has_json_type { SqlType::Json } else { SqlType::Jsonb }
+    }
+
     fn overload_oid(&self, name: &str, types: &[u32]) -> Option<u32> {
         // `integer` has 4 or 8 bytes by dialect, and most functions take only 8.
         let widened =
             |oid: &u32| if *oid == SqlType::Int4.oid() { SqlType::Int8.oid() } else { *oid };
-        let mut all = procs::overloads(name);
-        all.find(|it| it.args.iter().map(widened).eq(types.iter().map(widened))).map(|it| it.oid)
+        let mut all = procs::overloads(name, self.dialect);
+        let exact = procs::overloads(name, self.dialect).find(|it| it.args == types);
+        let wider = || all.find(|it| it.args.iter().map(widened).eq(types.iter().map(widened)));
+        exact.or_else(wider).map(|it| it.oid)
     }
 
     fn argument_types(&self, oid: u32) -> Option<Vec<u32>> {
-        procs::all().find(|it| it.oid == oid).map(|it| it.args)
+        procs::all(self.dialect).find(|it| it.oid == oid).map(|it| it.args)
     }
 
     fn function_name(&self, oid: u32) -> Option<String> {
-        procs::name_of(oid)
+        procs::name_of(oid, self.dialect)
     }
 }

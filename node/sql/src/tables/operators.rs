@@ -1,9 +1,11 @@
 //! `pg_cast` and `pg_operator`, for the built-in scalar types. Their OIDs are not PostgreSQL's, and
 //! they name no functions.
 
-use crdb_sql_expr::func::op;
+use crdb_settings::Dialect;
+use crdb_sql_expr::func::{Arg, Ret, op, operators, procs};
+use crdb_sql_expr::semantics_of;
 use crdb_sql_runtime::context::SessionInfo;
-use crdb_value::cast::{CastContext, cast_context};
+use crdb_value::cast::CastContext;
 use crdb_value::system_names::{PG_CATALOG_OID, ROOT_OID};
 use crdb_value::{Result, Row, SqlType as S};
 
@@ -56,10 +58,10 @@ fn numbered(rows: impl Iterator<Item = Row>) -> Result<Vec<Row>> {
 }
 
 /// Lists the casts. As in PostgreSQL, those that any type has to and from text are left out.
-fn casts(_: &SessionInfo) -> Result<Vec<Row>> {
+fn casts(info: &SessionInfo) -> Result<Vec<Row>> {
     let pairs = type_pairs().filter(|(from, to)| from != to && from.is_string() == to.is_string());
     numbered(pairs.filter_map(|(from, to)| {
-        let context = match cast_context(from, to)? {
+        let context = match semantics_of(info.env.dialect).cast_context(from, to)? {
             CastContext::Implicit => "i",
             CastContext::Assignment => "a",
             CastContext::Explicit => "e",
@@ -69,7 +71,11 @@ fn casts(_: &SessionInfo) -> Result<Vec<Row>> {
 }
 
 /// Lists the binary operators, each with the types that it takes without a cast.
-fn operators(_: &SessionInfo) -> Result<Vec<Row>> {
+fn operators(info: &SessionInfo) -> Result<Vec<Row>> {
+    let dialect = info.env.dialect;
+    if dialect.rules().has_postgres_overloads {
+        return numbered(operators::all().map(|it| declared_operator(it, dialect)));
+    }
     numbered(type_pairs().flat_map(|(left, right)| {
         let compares = left == right && op::comparison_type(left, right) == Some(left);
         let comparisons = COMPARISONS.into_iter().filter(move |_| compares).map(|it| (it, S::Bool));
@@ -81,4 +87,20 @@ fn operators(_: &SessionInfo) -> Result<Vec<Row>> {
             row
         })
     }))
+}
+
+fn declared_operator(operator: &operators::Operator, dialect: Dialect) -> Row {
+    let result = match operator.ret {
+        Ret::T(ty) => Arg::T(ty),
+        Ret::Integer => Arg::Integer,
+        Ret::Elem => Arg::Elem,
+        Ret::Arr => Arg::Arr,
+    };
+    let [result, right, left] =
+        [Some(&result), operator.params.last(), operator.params.iter().rev().nth(1)]
+            .map(|it| it.map_or(0, |arg| procs::parameter_oid(*arg, dialect)));
+    let kind = if left == 0 { "l" } else { "b" };
+    let mut row = vec![text(operator.name), oid(PG_CATALOG_OID), oid(ROOT_OID), text(kind)];
+    row.extend([left, right, result, 0].map(oid));
+    row
 }

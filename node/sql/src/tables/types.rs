@@ -119,6 +119,8 @@ fn type_row(ty: S, schema: u32, owner: Datum) -> Row {
         Category::Timespan => "T",
         Category::Array => "A",
         Category::Enum => "E",
+        Category::Network => "I",
+        Category::BitString => "V",
         Category::User => "U",
     };
     let elem = match ty.vector_as_array() {
@@ -166,9 +168,9 @@ fn type_row(ty: S, schema: u32, owner: Datum) -> Row {
     ]
 }
 
-fn functions(_: &SessionInfo) -> Result<Vec<Row>> {
+fn functions(info: &SessionInfo) -> Result<Vec<Row>> {
     let no = || Datum::Bool(false);
-    let rows = procs::all().map(|one| {
+    let rows = procs::all(info.env.dialect).map(|one| {
         let args = one.args.iter().copied().map(oid).collect::<Vec<_>>();
         vec![
             oid(one.oid),
@@ -183,7 +185,7 @@ fn functions(_: &SessionInfo) -> Result<Vec<Row>> {
             no(),
             no(),
             Datum::Bool(one.strict),
-            no(),
+            Datum::Bool(one.returns_set),
             char1(one.volatility),
             char1(if one.volatility == "v" { "u" } else { "s" }),
             int(args.len()),

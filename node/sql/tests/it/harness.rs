@@ -532,11 +532,11 @@ pub(crate) fn interleave(seed: u64, mut tasks: Vec<BoxFuture<'_, ()>>) {
 
 /// Runs one statement.
 pub(crate) async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, SqlError> {
-    let mut parsed = match crdb_sqlfront::parse(sql) {
+    let mut parsed = match session.parse(sql) {
         Ok(parsed) => parsed,
         Err(error) => {
             session.fail().await;
-            return Err(SqlError::new(crdb_sql::SqlState(error.kind.sqlstate()), error.message));
+            return Err(SqlError::new(error.code, error.message.clone()));
         }
     };
     assert_eq!(parsed.len(), 1, "one statement at a time: {sql}");
@@ -621,8 +621,8 @@ pub(crate) async fn run_params(
     sql: &str,
     params: &[Option<&str>],
 ) -> Result<ExecResult, SqlError> {
-    let mut parsed = crdb_sqlfront::parse(sql)
-        .map_err(|error| SqlError::new(crdb_sql::SqlState(error.kind.sqlstate()), error.message))?;
+    let mut parsed =
+        session.parse(sql).map_err(|error| SqlError::new(error.code, error.message.clone()))?;
     let prepared = session.prepare_described(&Arc::new(parsed.remove(0)), &[]).await?;
     let format = session.format_settings().clone();
     let mut values = Vec::new();

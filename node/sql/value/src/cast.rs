@@ -1,12 +1,13 @@
 //! Casts between types: which exist, in which contexts they apply, and their implementation.
 
-use std::sync::Arc;
-
 use crate::datum::civil::{Civil, DAY, PG_EPOCH_DAYS, SECOND};
 use crate::datum::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
-use crate::datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Json, datetime};
+use crate::datum::{
+    Datum, Decimal, FormatSettings, Interval, Json, bits, char_byte, datetime, json,
+};
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{SqlType, TypeSpec};
+use crate::semantics::Semantics;
+use crate::types::{Category, SqlType, TypeSpec};
 
 /// The context in which a cast may be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,6 +56,11 @@ pub fn cast_context(from: SqlType, to: SqlType) -> Option<CastContext> {
         }
         (T::Time, T::Interval) => Implicit,
         (T::Interval, T::Time) => Assignment,
+        (T::Time, T::TimeTz) | (T::Cidr, T::Inet) => Implicit,
+        (T::Bit, T::Varbit) | (T::Varbit, T::Bit) => Implicit,
+        (T::TimestampTz, T::TimeTz) | (T::TimeTz, T::Time) | (T::Inet, T::Cidr) => Assignment,
+        (T::Json, T::Jsonb) | (T::Jsonb, T::Json) => Assignment,
+        (T::Int4 | T::Int8, T::Bit) | (T::Bit, T::Int4 | T::Int8) => Explicit,
         (T::Text | T::Varchar, T::Regclass) => Implicit,
         (T::Array(elem), T::OidVector) if elem.is_oid() => Explicit,
         (T::Array(elem), T::Int2Vector) if elem.is_int() => Explicit,
@@ -67,6 +73,46 @@ pub fn cast_context(from: SqlType, to: SqlType) -> Option<CastContext> {
         (from, _) if from.is_string() => Explicit,
         _ => return None,
     })
+}
+
+impl Semantics {
+    /// Like [`cast_context`], for the casts that exist under these semantics.
+    pub fn cast_context(self, from: SqlType, to: SqlType) -> Option<CastContext> {
+        use SqlType as T;
+        match (from.vector_as_array(), to) {
+            _ if !self.is_postgres() || from == to => cast_context(from, to),
+            (T::Array(from), T::Array(to)) => self.cast_context(*from, *to),
+            (T::Int2 | T::Int8, T::Bool) | (T::Bool, T::Int2 | T::Int8) => None,
+            (T::QChar, T::Int4) | (T::Int4, T::QChar) => Some(CastContext::Explicit),
+            (T::QChar, to) if to.category() != Category::String => None,
+            (T::Name, T::QChar) => Some(CastContext::Explicit),
+            (T::Bpchar, T::Name) => Some(CastContext::Implicit),
+            (T::Name, T::Varchar | T::Bpchar) => Some(CastContext::Assignment),
+            (from, T::Int8) if from.is_oid() => Some(CastContext::Assignment),
+            _ => cast_context(from, to),
+        }
+    }
+
+    /// Returns the semantics to record in a cast. Those are the default wherever the two agree.
+    #[must_use]
+    pub fn for_cast(self, from: SqlType, to: SqlType) -> Self {
+        if depends_on_semantics(from, to) { self } else { Self::default() }
+    }
+}
+
+/// Whether the result of a cast depends on [`FormatSettings::semantics`].
+pub fn depends_on_semantics(from: SqlType, to: SqlType) -> bool {
+    use SqlType as T;
+    match (from.element(), to.element()) {
+        (from, to) if from == to => false,
+        (T::Jsonb | T::Record | T::QChar, _) | (T::Float4, T::Numeric) => true,
+        (T::Int2 | T::Int4, T::Oid) | (T::Oid, T::Int4) => true,
+        (from, to) if from.is_string() || from == T::Unknown => {
+            matches!(to.category(), Category::DateTime | Category::Timespan)
+                || matches!(to, T::Uuid | T::Bytea | T::Oid | T::QChar)
+        }
+        _ => false,
+    }
 }
 
 /// Checks that a value fits the integer type `ty`.
@@ -111,7 +157,40 @@ fn to_float4(value: f64) -> Result<f64> {
     if rounded.is_infinite() && value.is_finite() {
         return Err(SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, "value out of range: overflow"));
     }
+    if rounded == 0.0 && value != 0.0 {
+        return Err(SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, "value out of range: underflow"));
+    }
     Ok(rounded)
+}
+
+fn decimal_to_int(value: &Decimal, to: SqlType) -> Result<i64> {
+    let what = match value {
+        Decimal::Finite(_) => {
+            return check_int(value.to_i64().ok_or_else(|| int_overflow(to))?, to);
+        }
+        Decimal::NaN => "NaN",
+        Decimal::NegInfinity | Decimal::PosInfinity => "infinity",
+    };
+    Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot convert {what} to {to}")))
+}
+
+/// Casts a value and applies the modifier of `to`. Only an `explicit` cast may cut a string.
+pub fn cast_to_spec(
+    value: &Datum,
+    (from, to): (SqlType, TypeSpec),
+    explicit: bool,
+    fmt: &FormatSettings,
+) -> Result<Datum> {
+    match (value, to.ty) {
+        // These two read their modifier, instead of being fitted to it afterwards.
+        (Datum::Int(value), SqlType::Bit) => {
+            Ok(Datum::Bits(bits::from_int(*value, to.max_bits().unwrap_or(1))))
+        }
+        (Datum::Text(text), SqlType::Interval) if from == SqlType::Unknown => {
+            Interval::parse_typed(text, to.typmod, fmt.semantics.is_postgres()).map(Datum::Interval)
+        }
+        _ => apply_typmod(cast(value, from, to.ty, fmt)?, to, explicit),
+    }
 }
 
 /// Converts a value between types for which [`cast_context`] knows a cast.
@@ -120,39 +199,39 @@ pub fn cast(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> 
     if value.is_null() || from == to {
         return Ok(value.clone());
     }
+    let is_postgres = fmt.semantics.is_postgres();
     Ok(match (value, to) {
         (Datum::Int(v), T::Int2 | T::Int4 | T::Int8) => Datum::Int(check_int(*v, to)?),
         (Datum::Int(v), T::Float8) => Datum::Float(int_to_float(*v)),
-        (Datum::Int(v), T::Float4) => Datum::Float(round_float4(int_to_float(*v))),
+        #[expect(clippy::cast_precision_loss, reason = "it has to round only once")]
+        (Datum::Int(v), T::Float4) => Datum::Float(f64::from(*v as f32)),
         (Datum::Int(v), T::Numeric) => Datum::decimal(Decimal::from(*v)),
+        // PostgreSQL reads the bits of an `int4` as an OID, and the reverse.
+        (Datum::Int(v @ ..0), T::Oid) if is_postgres && from != T::Int8 => {
+            Datum::Oid(i32::try_from(*v).unwrap_or_default().cast_unsigned())
+        }
+        (Datum::Oid(v), T::Int4) if is_postgres && from == T::Oid => {
+            Datum::Int(v.cast_signed().into())
+        }
         (Datum::Int(v), to) if to.is_oid() => Datum::Oid(
             u32::try_from(*v)
                 .map_err(|_| SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, "OID out of range"))?,
         ),
         (Datum::Int(v), T::Bool) => Datum::Bool(*v != 0),
         (Datum::Bool(v), T::Int2 | T::Int4 | T::Int8) => Datum::Int(i64::from(*v)),
-        (Datum::Bool(v), to) if to.is_string() => Datum::text(if *v { "true" } else { "false" }),
+        (Datum::Bool(v), to) if to.is_string() && to != T::Name => {
+            Datum::text(if *v { "true" } else { "false" })
+        }
         (Datum::Float(v), T::Int2 | T::Int4 | T::Int8) => Datum::Int(float_to_int(*v, to)?),
         (Datum::Float(v), T::Float8) => Datum::Float(*v),
         (Datum::Float(v), T::Float4) => Datum::Float(to_float4(*v)?),
         (Datum::Float(v), T::Numeric) => Datum::decimal(if from == T::Float4 {
-            Decimal::parse(&crate::datum::format_float(*v, true, 1))?
+            Decimal::parse(&crate::datum::format_float(*v, true, i32::from(!is_postgres)))?
         } else {
             Decimal::from_f64(*v)?
         }),
-        (Datum::Decimal(d), T::Int2 | T::Int4 | T::Int8) => {
-            Datum::Int(check_int(d.to_i64().ok_or_else(|| int_overflow(to))?, to)?)
-        }
-        (Datum::Decimal(d), T::Float8 | T::Float4) => {
-            let float = d.to_f64();
-            if float.is_infinite() && matches!(d, Decimal::Finite(_)) {
-                return Err(SqlError::new(
-                    SqlState::NUMERIC_OUT_OF_RANGE,
-                    format!("\"{d}\" is out of range for type {to}"),
-                ));
-            }
-            Datum::Float(if to == T::Float4 { to_float4(float)? } else { float })
-        }
+        (Datum::Decimal(d), T::Int2 | T::Int4 | T::Int8) => Datum::Int(decimal_to_int(d, to)?),
+        (Datum::Decimal(d), T::Float8 | T::Float4) => Datum::decode_text(to, &d.to_string(), fmt)?,
         (Datum::Oid(v), T::Int8 | T::Int4) => Datum::Int(check_int(i64::from(*v), to)?),
         (Datum::Oid(v), to) if to.is_oid() => Datum::Oid(*v),
         (Datum::Text(s), T::Text | T::Varchar | T::Unknown) => {
@@ -160,6 +239,12 @@ pub fn cast(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> 
             if from == T::Bpchar { Datum::text(s.trim_end_matches(' ')) } else { value.clone() }
         }
         (Datum::Text(_), T::Bpchar) => value.clone(),
+        (Datum::Text(s), T::Name) if from == T::Bpchar => {
+            Datum::decode_text(to, s.trim_end_matches(' '), fmt)?
+        }
+        (Datum::Text(s), T::Int4) if from == T::QChar && is_postgres => {
+            Datum::Int(char_byte(s).cast_signed().into())
+        }
         (Datum::Text(s), _) => Datum::decode_text(to, s, fmt)?,
         (
             Datum::Json(v),
@@ -169,12 +254,31 @@ pub fn cast(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> 
             cast(value, from, to.vector_as_array(), fmt)?
         }
         (Datum::Array(a), T::Array(elem)) => {
-            let items =
-                a.items.iter().map(|i| cast(i, a.elem, *elem, fmt)).collect::<Result<_>>()?;
-            Datum::Array(Arc::new(ArrayValue { elem: *elem, items }))
+            a.map(*elem, |it| cast(it, a.elem, *elem, fmt))?.into()
         }
-        (_, T::Date | T::Time | T::Timestamp | T::TimestampTz | T::Interval) => {
+        (_, T::Date | T::Time | T::TimeTz | T::Timestamp | T::TimestampTz | T::Interval) => {
             cast_time(value, from, to, fmt)?
+        }
+        _ => cast_uncommon(value, from, to, fmt)?,
+    })
+}
+
+fn cast_uncommon(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
+    use SqlType as T;
+    Ok(match (value, to) {
+        (Datum::JsonText(text), T::Jsonb) => Datum::json(json::parse(text)?),
+        (Datum::Json(_), T::Json) => Datum::JsonText(value.to_text(from, fmt).into()),
+        (Datum::Inet(address), T::Cidr) => Datum::Inet(address.network()),
+        (Datum::Inet(_), T::Inet) | (Datum::Bits(_), T::Bit | T::Varbit) => value.clone(),
+        (Datum::Inet(address), T::Text | T::Varchar | T::Bpchar) => {
+            Datum::text(address.text(T::Cidr))
+        }
+        (Datum::Bits(bits), T::Int4 | T::Int8) => {
+            Datum::Int(bits::to_int(bits, to).ok_or_else(|| int_overflow(to))?)
+        }
+        (Datum::Int(value), T::Bit) => Datum::Bits(bits::from_int(*value, 1)),
+        (Datum::Int(value), T::QChar) => {
+            Datum::char_of_byte(i8::try_from(*value).map_err(|_| int_overflow(to))?.cast_unsigned())
         }
         (_, to) if to.is_string() => Datum::decode_text(to, &value.to_text(from, fmt), fmt)?,
         _ => return Err(undefined_cast_error(from, to)),
@@ -194,6 +298,7 @@ fn cast_json(value: &Json, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
         )
     };
     match (value, to) {
+        (Json::Null, _) if fmt.semantics.is_postgres() => Err(mismatch("null")),
         (Json::Null, _) => Ok(Datum::Null),
         (Json::Bool(b), SqlType::Bool) => Ok(Datum::Bool(*b)),
         (Json::Number(n), to) if to.is_number() => {
@@ -251,6 +356,20 @@ fn cast_time(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) ->
         (Datum::TimestampTz(m), T::Timestamp) => Datum::Timestamp(to_local(*m, fmt)),
         (Datum::Timestamp(m), T::Date) => micros_date(*m),
         (Datum::TimestampTz(m), T::Date) => micros_date(to_local(*m, fmt)),
+        (
+            Datum::Timestamp(TS_INFINITY | TS_NEG_INFINITY)
+            | Datum::TimestampTz(TS_INFINITY | TS_NEG_INFINITY),
+            T::Time | T::TimeTz,
+        ) => Datum::Null,
+        (Datum::TimestampTz(m), T::TimeTz) => Datum::TimeTz(
+            to_local(*m, fmt).rem_euclid(DAY),
+            datetime::offset_seconds(&fmt.zone, *m),
+        ),
+        (Datum::Time(time), T::TimeTz) => {
+            let today = from_local(fmt.local_now().div_euclid(DAY) * DAY + time, fmt);
+            Datum::TimeTz(*time, datetime::offset_seconds(&fmt.zone, today))
+        }
+        (Datum::TimeTz(time, _), T::Time) => Datum::Time(*time),
         (Datum::Timestamp(m), T::Time) => Datum::Time(Civil::from_micros(*m).micros),
         (Datum::TimestampTz(m), T::Time) => {
             Datum::Time(Civil::from_micros(to_local(*m, fmt)).micros)
@@ -270,8 +389,13 @@ pub fn apply_typmod(value: Datum, spec: TypeSpec, explicit: bool) -> Result<Datu
         return Ok(value);
     }
     if let (Some(element), Datum::Array(array)) = (spec.element(), &value) {
-        let items = array.items.iter().map(|item| apply_typmod(item.clone(), element, explicit));
-        return Ok(Datum::array(array.elem, items.collect::<Result<_>>()?));
+        return Ok(array.map(array.elem, |it| apply_typmod(it.clone(), element, explicit))?.into());
+    }
+    if let Datum::Bits(bits) = &value {
+        return bits::fit(bits, spec, explicit).map(Datum::Bits);
+    }
+    if let Datum::Interval(interval) = value {
+        return interval.fit(spec.typmod).map(Datum::Interval);
     }
     if let (Some((precision, scale)), Datum::Decimal(d)) = (spec.precision_scale(), &value) {
         return Ok(Datum::decimal(d.fit(precision, scale)?));
@@ -315,9 +439,7 @@ fn round_fraction(value: Datum, digits: u32) -> Result<Datum> {
         Datum::Time(micros) => round(micros).map(Datum::Time),
         Datum::Timestamp(micros) => timestamp(micros).map(Datum::Timestamp),
         Datum::TimestampTz(micros) => timestamp(micros).map(Datum::TimestampTz),
-        Datum::Interval(it) => {
-            round(it.micros).map(|micros| Datum::Interval(Interval { micros, ..it }))
-        }
+        Datum::TimeTz(micros, offset) => round(micros).map(|it| Datum::TimeTz(it, offset)),
         other => Some(other),
     };
     rounded.ok_or_else(|| SqlError::new(SqlState::DATETIME_OVERFLOW, "rounded time out of range"))

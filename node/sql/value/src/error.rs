@@ -50,6 +50,7 @@ states! {
     CARDINALITY = "21000", "An operation got more rows than it allows.";
     DATA_EXCEPTION = "22000", "A value is not acceptable.";
     STRING_TRUNCATION = "22001", "A value is longer than its column.";
+    STRING_LENGTH_MISMATCH = "22026", "A bit string does not have the required length.";
     NUMERIC_OUT_OF_RANGE = "22003", "A number does not fit its type.";
     NULL_NOT_ALLOWED = "22004", "NULL where a value is needed.";
     DATETIME_OVERFLOW = "22008", "A date or time is outside its range.";

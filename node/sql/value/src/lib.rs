@@ -13,14 +13,16 @@ mod datum;
 pub mod enums;
 mod error;
 pub mod names;
+mod semantics;
 pub mod stack;
 pub mod system_names;
 mod types;
 
 pub use datum::{
-    ArrayValue, DateOrder, Datum, Decimal, Fields, FiniteDecimal, FormatSettings, Interval, Json,
-    Record, RelationNames, Row, RowMap, RowSet, civil, datetime, interval, json, numeric_overflow,
-    parse_bool, pow10, push_hex,
+    ArrayValue, DateOrder, Datum, Decimal, Dimension, Fields, FiniteDecimal, FormatSettings, Inet,
+    Interval, Json, Record, RelationNames, Row, RowMap, RowSet, bits, civil, datetime, interval,
+    json, numeric_overflow, parse_bool, parse_escaped, parse_hex, pow10, push_hex,
 };
 pub use error::{ErrorFields, ErrorReport, Result, Retry, SqlError, SqlState};
+pub use semantics::Semantics;
 pub use types::{Category, SqlType, TypeSpec};

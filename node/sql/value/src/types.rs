@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::datum::interval;
 use crate::enums::EnumType;
 use crate::names::quote_ident;
 
@@ -24,6 +25,10 @@ pub enum Category {
     Array,
     /// Enums.
     Enum,
+    /// Network addresses.
+    Network,
+    /// Bit strings.
+    BitString,
     /// Everything else.
     User,
 }
@@ -63,6 +68,8 @@ pub enum SqlType {
     Date,
     /// `time`.
     Time,
+    /// `timetz`.
+    TimeTz,
     /// `timestamp`.
     Timestamp,
     /// `timestamptz`.
@@ -71,8 +78,20 @@ pub enum SqlType {
     Interval,
     /// `uuid`.
     Uuid,
-    /// `jsonb`, also spelled JSON.
+    /// `jsonb`, which some dialects also spell JSON.
     Jsonb,
+    /// `json`, which keeps its text.
+    Json,
+    /// `jsonpath`. Its values are held as their canonical text.
+    JsonPath,
+    /// `inet`.
+    Inet,
+    /// `cidr`.
+    Cidr,
+    /// `bit(n)`.
+    Bit,
+    /// `varbit`.
+    Varbit,
     /// `oid`.
     Oid,
     /// `regclass`.
@@ -95,7 +114,7 @@ pub enum SqlType {
     Void,
     /// An enum that a user defined.
     Enum(EnumType),
-    /// A one-dimensional array.
+    /// An array, of any number of dimensions.
     Array(&'static SqlType),
 }
 
@@ -233,17 +252,22 @@ type_table! {
     (OidVector, 30, 0, -1, "oidvector", "OIDVECTOR", Array, "oidvector");
     // A column can have its array type from `Version::MIGRATIONS` on.
     (Regprocedure, 2202, 2207, 4, "regprocedure", "REGPROCEDURE", Numeric, "regprocedure");
+    // A column can have these from `Version::V0_2` on.
+    (TimeTz, 1266, 1270, 12, "timetz", "TIMETZ", DateTime, "time with time zone");
+    (Json, 114, 199, -1, "json", "JSON", User, "json");
+    (JsonPath, 4072, 4073, -1, "jsonpath", "JSONPATH", User, "jsonpath");
+    (Inet, 869, 1041, -1, "inet", "INET", Network, "inet");
+    (Cidr, 650, 651, -1, "cidr", "CIDR", Network, "cidr");
+    (Bit, 1560, 1561, -1, "bit", "BIT", BitString, "bit");
+    (Varbit, 1562, 1563, -1, "varbit", "VARBIT", BitString, "bit varying");
 }
 
 impl SqlType {
     /// Returns the built-in type with an OID, or `None` if it is not supported.
     #[must_use]
     pub fn from_oid(oid: u32) -> Option<Self> {
-        match oid {
-            0 => return None,
-            114 => return Some(Self::Jsonb),
-            199 => return Self::Jsonb.array_of(),
-            _ => {}
+        if oid == 0 {
+            return None;
         }
         SCALARS.iter().find_map(|ty| {
             if ty.oid() == oid {
@@ -288,7 +312,14 @@ impl SqlType {
             "timestamptz" | "timestamp with time zone" => Self::TimestampTz,
             "interval" => Self::Interval,
             "uuid" => Self::Uuid,
-            "jsonb" | "json" => Self::Jsonb,
+            "timetz" | "time with time zone" => Self::TimeTz,
+            "jsonb" => Self::Jsonb,
+            "json" => Self::Json,
+            "jsonpath" => Self::JsonPath,
+            "inet" => Self::Inet,
+            "cidr" => Self::Cidr,
+            "bit" => Self::Bit,
+            "varbit" | "bit varying" => Self::Varbit,
             "oid" => Self::Oid,
             "regclass" => Self::Regclass,
             "regproc" => Self::Regproc,
@@ -301,6 +332,35 @@ impl SqlType {
             "oidvector" => Self::OidVector,
             other => return other.strip_prefix('_').and_then(Self::from_name)?.array_of(),
         })
+    }
+
+    /// Returns the type of an array's elements. Other types are unchanged.
+    #[must_use]
+    pub fn element(self) -> Self {
+        if let Self::Array(element) = self { *element } else { self }
+    }
+
+    /// Returns the type that this one stands for in a dialect whose `json` is `jsonb`.
+    #[must_use]
+    pub fn json_as_jsonb(self) -> Self {
+        match self {
+            Self::Json => Self::Jsonb,
+            Self::Array(Self::Json) => Self::Array(&Self::Jsonb),
+            other => other,
+        }
+    }
+
+    /// Whether the type, or that of its elements, is unknown to releases before 0.2.
+    #[must_use]
+    pub fn is_new_in_0_2(self) -> bool {
+        use SqlType::{Bit, Cidr, Inet, Json, JsonPath, TimeTz, Varbit};
+        matches!(self.element(), TimeTz | Json | JsonPath | Inet | Cidr | Bit | Varbit)
+    }
+
+    /// Whether values can be compared, sorted and grouped.
+    #[must_use]
+    pub fn has_order(self) -> bool {
+        !matches!(self.element(), Self::Json | Self::JsonPath)
     }
 
     /// Whether values are integers held in 64 bits.
@@ -355,10 +415,8 @@ impl SqlType {
     /// Whether this is the preferred type of its category in overload resolution.
     #[must_use]
     pub fn is_preferred(self) -> bool {
-        matches!(
-            self,
-            Self::Bool | Self::Float8 | Self::Oid | Self::Text | Self::TimestampTz | Self::Interval
-        )
+        use SqlType::{Bool, Float8, Inet, Interval, Oid, Text, TimestampTz, Varbit};
+        matches!(self, Bool | Float8 | Oid | Text | TimestampTz | Interval | Inet | Varbit)
     }
 }
 
@@ -378,6 +436,13 @@ pub struct TypeSpec {
 }
 
 impl TypeSpec {
+    /// Whether it restricts the fields of an interval, as `interval year` does.
+    pub fn has_interval_fields(self) -> bool {
+        self.ty.element() == SqlType::Interval
+            && self.typmod >= 0
+            && interval::typmod_text(self.typmod).starts_with(' ')
+    }
+
     /// A type without a modifier.
     #[must_use]
     pub const fn plain(ty: SqlType) -> Self {
@@ -400,6 +465,12 @@ impl TypeSpec {
     #[must_use]
     pub fn max_chars(self) -> Option<usize> {
         (self.ty.is_string() && self.typmod >= 4).then(|| usize::try_from(self.typmod - 4).ok())?
+    }
+
+    /// Returns the length of `bit(n)`, or the maximum of `varbit(n)`.
+    #[must_use]
+    pub fn max_bits(self) -> Option<usize> {
+        usize::try_from(self.typmod).ok().filter(|_| self.ty.category() == Category::BitString)
     }
 
     /// Returns the precision and scale of a numeric type.
@@ -428,14 +499,16 @@ impl TypeSpec {
     }
 
     fn with_modifier(self, base: String) -> String {
-        if let Some(chars) = self.max_chars() {
-            format!("{base}({chars})")
+        if let Some(length) = self.max_chars().or(self.max_bits()) {
+            format!("{base}({length})")
         } else if let Some((precision, scale)) = self.precision_scale() {
             if scale == 0 {
                 format!("{base}({precision})")
             } else {
                 format!("{base}({precision},{scale})")
             }
+        } else if self.ty == SqlType::Interval && self.typmod >= 0 {
+            base + &interval::typmod_text(self.typmod)
         } else if let Some(digits) = self.fraction() {
             let (name, zone) = base.split_at(base.find(' ').unwrap_or(base.len()));
             format!("{name}({digits}){zone}")

@@ -1,7 +1,8 @@
 //! The encoding of one key column.
 
 use crdb_keys::encoding as prim;
-use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
+use crdb_value::civil::SECOND;
+use crdb_value::{Datum, Json, Result, SqlError, SqlState, SqlType};
 
 use super::decimal;
 
@@ -13,15 +14,21 @@ const INTERVAL_BYTES: usize = 16;
 
 /// Whether a type can be used in a key.
 pub fn is_key_type(ty: SqlType) -> bool {
-    !matches!(
-        ty.vector_as_array(),
-        SqlType::Jsonb | SqlType::Array(_) | SqlType::Unknown | SqlType::Void
-    )
+    use SqlType::{Int2Vector, OidVector, Record, Unknown, Void};
+    ty.has_order() && !matches!(ty.element(), Unknown | Void | Record | Int2Vector | OidVector)
 }
 
-/// Whether the key encoding of a type is lossy, so that the row's value must store it too.
+/// Whether the values of a type have parts. Keys can have them from `Version::V0_2` on.
+pub fn is_container_type(ty: SqlType) -> bool {
+    matches!(ty, SqlType::Jsonb | SqlType::Array(_))
+}
+
+/// Whether the key encoding of a type is not decoded, so that the row's value must store it too.
 pub(super) fn is_composite(ty: SqlType) -> bool {
-    matches!(ty, SqlType::Numeric | SqlType::Float4 | SqlType::Float8 | SqlType::Interval)
+    use SqlType::{Float4, Float8, Interval, Numeric};
+    matches!(ty, Numeric | Float4 | Float8 | Interval)
+        || is_container_type(ty)
+        || ty.is_new_in_0_2()
 }
 
 /// Returns the error for a stored row that cannot be decoded.
@@ -63,9 +70,76 @@ pub fn encode_key_datum(out: &mut Vec<u8>, value: &Datum, descending: bool) {
             decimal::encode_interval(out, *v);
             invert_if_descending(out, start, descending);
         }
-        // CREATE TABLE rejects these as key columns. Any encoding keeps the function total.
-        Datum::Json(_) | Datum::Array(_) | Datum::Record(_) => {
-            bytes(out, format!("{value:?}").as_bytes());
+        Datum::TimeTz(..)
+        | Datum::Inet(_)
+        | Datum::Bits(_)
+        | Datum::Json(_)
+        | Datum::JsonText(_)
+        | Datum::Array(_)
+        | Datum::Record(_) => {
+            let mut parts = Vec::new();
+            encode_parts(&mut parts, value);
+            bytes(out, &parts);
+        }
+    }
+}
+
+/// Appends bytes that sort as a value with several parts does.
+fn encode_parts(out: &mut Vec<u8>, value: &Datum) {
+    let members = |out: &mut Vec<u8>, members: &[Datum]| {
+        for member in members {
+            out.push(1);
+            encode_key_datum(out, member, false);
+        }
+        out.push(0);
+    };
+    match value {
+        Datum::TimeTz(time, east) => {
+            prim::encode_int_asc(out, time - i64::from(*east) * SECOND);
+            prim::encode_int_desc(out, (*east).into());
+        }
+        Datum::Inet(address) => {
+            out.push(address.width());
+            out.extend(address.network().octets().into_iter().chain([address.prefix()]));
+            out.extend(address.octets());
+        }
+        Datum::Bits(bits) => {
+            prim::encode_bytes_asc(out, &Vec::from_iter(crdb_value::bits::pack(bits)));
+            encode_count(out, bits.len());
+        }
+        Datum::Json(json) => encode_json(out, json),
+        Datum::Array(array) => {
+            members(out, &array.items);
+            array.shape_key().into_iter().for_each(|it| prim::encode_int_asc(out, it));
+        }
+        Datum::Record(record) => members(out, &record.values),
+        // No key has a `json`. Any encoding keeps the function total.
+        Datum::JsonText(text) => out.extend(text.as_bytes()),
+        scalar => encode_key_datum(out, scalar, false),
+    }
+}
+
+fn encode_count(out: &mut Vec<u8>, count: usize) {
+    prim::encode_int_asc(out, count.try_into().unwrap_or(i64::MAX));
+}
+
+fn encode_json(out: &mut Vec<u8>, json: &Json) {
+    out.push(json.rank());
+    match json {
+        Json::Null => {}
+        Json::String(text) => prim::encode_bytes_asc(out, text.as_bytes()),
+        Json::Number(number) => decimal::encode(out, number),
+        Json::Bool(value) => out.push((*value).into()),
+        Json::Array(items) => {
+            encode_count(out, items.len());
+            items.iter().for_each(|item| encode_json(out, item));
+        }
+        Json::Object(map) => {
+            encode_count(out, map.len());
+            for (key, value) in map {
+                prim::encode_bytes_asc(out, key.as_bytes());
+                encode_json(out, value);
+            }
         }
     }
 }
@@ -130,6 +204,13 @@ pub(super) fn decode_key_datum(input: &mut &[u8], ty: SqlType, descending: bool)
         }
         SqlType::Jsonb
         | SqlType::Array(_)
+        | SqlType::TimeTz
+        | SqlType::Inet
+        | SqlType::Cidr
+        | SqlType::Bit
+        | SqlType::Varbit => decode_bytes(input, descending).map(|_| Datum::Null)?,
+        SqlType::Json
+        | SqlType::JsonPath
         | SqlType::Unknown
         | SqlType::Record
         | SqlType::Int2Vector

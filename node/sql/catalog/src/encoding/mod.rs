@@ -20,14 +20,14 @@ mod value;
 
 pub use columns::{ColumnDecoder, KeyField, project_value};
 pub use index::{IndexEntry, encode_index_entry};
-pub use key::{encode_key_datum, is_key_type};
+pub use key::{encode_key_datum, is_container_type, is_key_type};
 pub use row::{
     RowDecoder, checked_row_key, checked_row_value, decode_row_key, encode_declared_key,
     encode_row_key, format_declared_key, format_implicit_key, format_values, has_exact_keys,
     remap_row_value,
 };
 pub(crate) use value::remap_datum;
-pub use value::{encode_datum, put_datum, put_varint, take_datum, take_varint};
+pub use value::{encode_datum, is_released_value, put_datum, put_varint, take_datum, take_varint};
 
 #[cfg(test)]
 mod tests;

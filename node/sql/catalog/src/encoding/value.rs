@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crdb_value::{ArrayValue, Datum, Decimal, Interval, Result, SqlType, json};
+use crdb_value::{
+    ArrayValue, Datum, Decimal, Dimension, Inet, Interval, Result, SqlType, bits, json,
+};
 
 use super::key::corrupt;
 
@@ -27,6 +29,16 @@ const ARRAY: u8 = 16;
 const NULL: u8 = 17;
 /// Written from `Version::MIGRATIONS` on.
 const ENUM: u8 = 18;
+/// Written from `Version::V0_2` on.
+const TIMETZ: u8 = 19;
+/// Written from `Version::V0_2` on.
+const JSON_TEXT: u8 = 20;
+/// Written from `Version::V0_2` on.
+const INET: u8 = 21;
+/// Written from `Version::V0_2` on.
+const BITS: u8 = 22;
+/// The dimensions of the array that follows. Written from `Version::V0_2` on.
+const SHAPE: u8 = 23;
 
 /// Appends an unsigned varint: seven bits per byte, least significant first.
 pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
@@ -159,14 +171,74 @@ pub fn put_datum(out: &mut Vec<u8>, value: &Datum) {
             put_varint(out, u64::from(*ty));
             put_bytes(out, key);
         }
-        Datum::Array(v) => {
-            out.push(ARRAY);
-            put_varint(out, u64::from(v.elem.oid()));
-            put_varint(out, v.items.len() as u64);
-            for item in &v.items {
-                put_datum(out, item);
-            }
+        Datum::Array(v) => put_array(out, v),
+        Datum::TimeTz(time, east) => {
+            out.push(TIMETZ);
+            [*time, (*east).into()].into_iter().for_each(|it| put_signed(out, it));
         }
+        Datum::JsonText(v) => {
+            out.push(JSON_TEXT);
+            put_bytes(out, v.as_bytes());
+        }
+        Datum::Inet(v) => {
+            out.extend([INET, v.prefix()]);
+            put_bytes(out, &v.octets());
+        }
+        Datum::Bits(v) => {
+            out.push(BITS);
+            put_varint(out, v.len() as u64);
+            out.extend(bits::pack(v));
+        }
+    }
+}
+
+fn put_array(out: &mut Vec<u8>, array: &ArrayValue) {
+    if let Some(shape) = array.shape() {
+        out.push(SHAPE);
+        put_varint(out, shape.len() as u64);
+        for dimension in shape {
+            put_signed(out, dimension.lower);
+            put_varint(out, dimension.length as u64);
+        }
+    }
+    out.push(ARRAY);
+    put_varint(out, u64::from(array.elem.oid()));
+    put_varint(out, array.items.len() as u64);
+    array.items.iter().for_each(|item| put_datum(out, item));
+}
+
+fn take_count(input: &mut &[u8]) -> Result<usize> {
+    usize::try_from(take_varint(input)?).map_err(corrupt)
+}
+
+fn take_shape(input: &mut &[u8]) -> Result<Vec<Dimension>> {
+    let count = take_count(input)?.min(ArrayValue::DIMENSIONS_MAX + 1);
+    (0..count)
+        .map(|_| Ok(Dimension { lower: take_signed(input)?, length: take_count(input)? }))
+        .collect()
+}
+
+/// Reads the payload of the tag `ARRAY`.
+fn take_elements(input: &mut &[u8]) -> Result<(SqlType, Vec<Datum>)> {
+    let oid = u32::try_from(take_varint(input)?).map_err(corrupt)?;
+    let elem = SqlType::from_stored_oid(oid).ok_or_else(|| corrupt("unknown array type"))?;
+    let mut items = Vec::new();
+    for _ in 0..take_varint(input)? {
+        // An element is never an array, and nesting would let a peer overflow the stack.
+        if matches!(input.first(), Some(&(ARRAY | SHAPE))) {
+            return Err(corrupt("an array contains an array"));
+        }
+        items.push(take_datum(input)?);
+    }
+    Ok((elem, items))
+}
+
+/// Whether nodes before `Version::V0_2` can decode a value.
+pub fn is_released_value(value: &Datum) -> bool {
+    match value {
+        Datum::Array(array) => array.shape().is_none() && !array.elem.is_new_in_0_2(),
+        Datum::TimeTz(..) | Datum::JsonText(_) | Datum::Inet(_) | Datum::Bits(_) => false,
+        _ => true,
     }
 }
 
@@ -206,20 +278,27 @@ pub fn take_datum(input: &mut &[u8]) -> Result<Datum> {
             let ty = u32::try_from(take_varint(input)?).map_err(corrupt)?;
             Datum::Enum(ty, Arc::from(take_bytes(input)?))
         }
-        ARRAY => {
-            let oid = u32::try_from(take_varint(input)?).map_err(corrupt)?;
-            let elem =
-                SqlType::from_stored_oid(oid).ok_or_else(|| corrupt("unknown array type"))?;
-            let length = take_varint(input)?;
-            let mut items = Vec::new();
-            for _ in 0..length {
-                // Arrays have one dimension, and nesting would let a peer overflow the stack.
-                if input.first() == Some(&ARRAY) {
-                    return Err(corrupt("an array contains an array"));
-                }
-                items.push(take_datum(input)?);
-            }
-            Datum::Array(Arc::new(ArrayValue { elem, items }))
+        ARRAY => take_elements(input).map(|(elem, items)| Datum::array(elem, items))?,
+        SHAPE => {
+            let shape = take_shape(input)?;
+            *input = input.strip_prefix(&[ARRAY]).ok_or_else(|| corrupt("a shape has no array"))?;
+            let (elem, items) = take_elements(input)?;
+            ArrayValue::shaped(elem, items, &shape).map_err(|it| corrupt(&it.message))?.into()
+        }
+        TIMETZ => {
+            Datum::TimeTz(take_signed(input)?, take_signed(input)?.try_into().map_err(corrupt)?)
+        }
+        JSON_TEXT => Datum::JsonText(take_text(input)?.into()),
+        INET => {
+            let [prefix] = take_array(input)?;
+            Datum::Inet(
+                Inet::from_octets(take_bytes(input)?, prefix).ok_or_else(|| corrupt("an inet"))?,
+            )
+        }
+        BITS => {
+            let length = take_count(input)?;
+            let bits = bits::unpack(take(input, length.div_ceil(8))?, length);
+            Datum::Bits(bits.ok_or_else(|| corrupt("a bit string"))?)
         }
         other => return Err(corrupt(format!("unknown type tag {other}"))),
     })
@@ -236,7 +315,7 @@ pub(super) fn skip_datum(input: &mut &[u8]) -> Result<()> {
             *input = rest;
             take_varint(input)?;
         }
-        DECIMAL | TEXT | BYTES | JSON => {
+        DECIMAL | TEXT | BYTES | JSON | JSON_TEXT => {
             *input = rest;
             take_bytes(input)?;
         }
@@ -256,6 +335,11 @@ pub(super) fn copy_datum(
     let mut left = 1u64;
     while left > 0 {
         left -= 1;
+        if let [SHAPE, rest @ ..] = *input {
+            let before = std::mem::replace(input, rest);
+            take_shape(input)?;
+            out.extend_from_slice(before.get(..before.len() - input.len()).unwrap_or_default());
+        }
         let Some((&tag @ (ENUM | ARRAY), rest)) = input.split_first() else {
             let before = *input;
             skip_datum(input)?;

@@ -147,7 +147,10 @@ impl<'p> ScanOp<'p> {
         let is_full = matches!(self.state, State::Start)
             && self.narrowed.is_none()
             && self.scan.is_full()
-            && matches!(self.scan.order, ScanOrder { moves_nulls: false, is_merged: false, .. })
+            && matches!(
+                self.scan.order,
+                ScanOrder { moves_nulls: false, moves_nan: false, is_merged: false, .. }
+            )
             && self.scan.limit.is_none();
         is_full.then_some(self.scan)
     }

@@ -79,20 +79,7 @@ impl<'p> EntryOrder<'p> {
 
     pub(crate) fn compare(&self, a: &Entry, b: &Entry) -> Ordering {
         let values = self.columns.values(&a.row).zip(self.columns.values(&b.row));
-        let mut orders = self.keys.iter().zip(values).map(|(key, (a, b))| compare_key(key, a, b));
+        let mut orders = self.keys.iter().zip(values).map(|(key, (a, b))| key.order.compare(a, b));
         orders.find(|order| order.is_ne()).unwrap_or_else(|| a.position.cmp(&b.position))
-    }
-}
-
-/// Compares two values by one sort key.
-pub(crate) fn compare_key(key: &SortKey, a: &Datum, b: &Datum) -> Ordering {
-    match (a.is_null(), b.is_null()) {
-        (true, true) => Ordering::Equal,
-        (true, false) if key.nulls_first => Ordering::Less,
-        (true, false) => Ordering::Greater,
-        (false, true) if key.nulls_first => Ordering::Greater,
-        (false, true) => Ordering::Less,
-        _ if key.descending => b.cmp(a),
-        _ => a.cmp(b),
     }
 }

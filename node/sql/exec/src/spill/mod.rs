@@ -20,7 +20,7 @@ mod partition;
 mod set;
 mod sorter;
 
-pub(super) use keys::{KeyColumns, compare_key};
+pub(super) use keys::KeyColumns;
 pub(super) use merge::OrderedEntries;
 pub(super) use partition::{Partition, Partitioner};
 pub(crate) use set::collect_set;

@@ -8,7 +8,6 @@ use crdb_sqlfront::ast::{FrameBound, FrameExclusion, FrameUnits};
 use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState};
 
 use super::partition::Partition;
-use crate::spill::compare_key;
 
 /// The positions of a frame's rows, in order. An exclusion cuts a frame into up to three parts.
 pub(super) type FrameRows = [Range<usize>; 3];
@@ -129,11 +128,14 @@ impl<'p> Bounds<'p> {
         else {
             return Err(SqlError::internal("a RANGE frame has no key"));
         };
-        let shift =
-            if is_preceding == order.descending { &arithmetic.add } else { &arithmetic.subtract };
+        let shift = if is_preceding == order.order.descending {
+            &arithmetic.add
+        } else {
+            &arithmetic.subtract
+        };
         let bound = shift.eval(eval, &[group.key.clone(), offset.clone()])?;
         Ok(groups.partition_point(|group| {
-            let ordering = compare_key(order, &group.key, &bound);
+            let ordering = order.order.compare(&group.key, &bound);
             ordering.is_lt() || (side == Side::End && ordering.is_eq())
         }))
     }

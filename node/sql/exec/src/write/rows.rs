@@ -2,9 +2,10 @@
 //! RETURNING and the commit.
 
 use crdb_keys::Key;
+use crdb_settings::Version;
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::encoding::{
-    checked_row_key, decode_row_key, encode_row_key, format_implicit_key,
+    checked_row_key, decode_row_key, encode_row_key, format_implicit_key, is_released_value,
 };
 use crdb_sql_expr::{Expr, eval_all};
 use crdb_sql_plan::physical::{AlterationRules, RowConversion, TableRules};
@@ -125,6 +126,9 @@ fn check_constraints(
 /// constraints.
 pub(super) fn complete_row(ctx: &ExecCtx<'_>, rules: &TableRules, row: &mut Row) -> Result<()> {
     compute_columns(ctx, rules, row)?;
+    if !row.iter().all(is_released_value) {
+        ctx.info.node.check_version(Version::V0_2, "arrays with other bounds or dimensions")?;
+    }
     check_constraints(ctx, &rules.table, &rules.checks, row)?;
     let conversion = rules.alteration.as_ref().and_then(|it| it.conversion.as_deref());
     let converted = RowConversion::apply_if(conversion, row).map_err(|error| {

@@ -73,6 +73,11 @@ fn has_type(value: &Datum, ty: SqlType) -> bool {
         | (Datum::TimestampTz(_), T::TimestampTz)
         | (Datum::Interval(_), T::Interval)
         | (Datum::Uuid(_), T::Uuid)
+        | (Datum::TimeTz(..), T::TimeTz)
+        | (Datum::JsonText(_), T::Json)
+        | (Datum::Text(_), T::JsonPath)
+        | (Datum::Inet(_), T::Inet | T::Cidr)
+        | (Datum::Bits(_), T::Bit | T::Varbit)
         | (Datum::Json(_), T::Jsonb) => true,
         _ => false,
     }

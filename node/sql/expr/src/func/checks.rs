@@ -4,8 +4,7 @@
 use crdb_value::{Datum, Decimal, Result, SqlType as S};
 
 use super::builtin::t::{NUM, TEXT};
-use super::builtin::{Arg, Builtin, array_at, decimal_at, length, str_at};
-use super::string::check_length;
+use super::builtin::{Arg, Builtin, array_at, check_length, decimal_at, length, str_at};
 use crate::posix::Flags;
 use crate::{EvalCtx, like, posix};
 

@@ -2,21 +2,30 @@
 
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S};
 
-use super::builtin::t::{BYTES, TEXT};
-use super::builtin::{Builtin, bytes_at, str_at};
+use super::builtin::t::{BYTES, NAME, TEXT};
+use super::builtin::{Builtin, bytes, bytes_at, invalid, length, str_at, text};
 
+/// The beginnings of the names of PostgreSQL's other encodings.
+const OTHERS: &str =
+    "abc alt big5 euc gb iso8859 johab koi8 latin ms mule shiftjis sjis tcvn uhc vscii win";
+
+#[derive(Clone, Copy)]
 enum Encoding {
     Utf8,
     Latin1,
 }
 
-fn encoding(name: &str) -> Result<Encoding> {
+fn encoding(args: &[Datum], at: usize) -> Result<Encoding> {
+    let name = str_at(args, at);
     let plain: String = name.chars().filter(char::is_ascii_alphanumeric).collect();
     match plain.to_ascii_lowercase().as_str() {
         "utf8" | "unicode" | "sqlascii" => Ok(Encoding::Utf8),
         "latin1" | "iso88591" => Ok(Encoding::Latin1),
-        _ => Err(SqlError::unsupported(format!("encoding \"{name}\""))
-            .with_hint("Available: UTF8, LATIN1, SQL_ASCII.")),
+        other if OTHERS.split(' ').any(|it| other.starts_with(it)) => {
+            Err(SqlError::unsupported(format!("encoding \"{name}\""))
+                .with_hint("Available: UTF8, LATIN1, SQL_ASCII."))
+        }
+        _ => Err(invalid(format!("invalid encoding name \"{name}\""))),
     }
 }
 
@@ -25,22 +34,18 @@ fn invalid_byte_error(encoding: &str, byte: u8) -> SqlError {
     SqlError::new(SqlState::INVALID_BYTE_SEQUENCE, message)
 }
 
-fn convert_from(args: &[Datum]) -> Result<Datum> {
-    let bytes = bytes_at(args, 0);
-    match encoding(str_at(args, 1))? {
+fn decoded(bytes: &[u8], encoding: Encoding) -> Result<String> {
+    match encoding {
         Encoding::Utf8 if bytes.contains(&0) => Err(invalid_byte_error("UTF8", 0)),
         Encoding::Latin1 if bytes.contains(&0) => Err(invalid_byte_error("LATIN1", 0)),
-        Encoding::Utf8 => std::str::from_utf8(bytes).map(Datum::text).map_err(|error| {
+        Encoding::Utf8 => std::str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
             invalid_byte_error("UTF8", bytes.get(error.valid_up_to()).copied().unwrap_or(0))
         }),
-        Encoding::Latin1 => {
-            Ok(Datum::text(bytes.iter().copied().map(char::from).collect::<String>()))
-        }
+        Encoding::Latin1 => Ok(bytes.iter().copied().map(char::from).collect()),
     }
 }
 
-fn convert_to(args: &[Datum]) -> Result<Datum> {
-    let text = str_at(args, 0);
+fn encoded(text: &str, encoding: Encoding) -> Result<Datum> {
     let latin1 = |character: char| {
         u8::try_from(character).map_err(|_| {
             let bytes: Vec<_> =
@@ -53,15 +58,26 @@ fn convert_to(args: &[Datum]) -> Result<Datum> {
             SqlError::new(SqlState::UNTRANSLATABLE_CHARACTER, message)
         })
     };
-    Ok(Datum::Bytes(match encoding(str_at(args, 1))? {
-        Encoding::Utf8 => text.as_bytes().into(),
-        Encoding::Latin1 => text.chars().map(latin1).collect::<Result<_>>()?,
-    }))
+    match encoding {
+        Encoding::Utf8 => bytes(text.as_bytes()),
+        Encoding::Latin1 => bytes(text.chars().map(latin1).collect::<Result<Vec<u8>>>()?),
+    }
 }
 
 pub(super) const TABLE: &[Builtin] = &[
-    Builtin::new("convert_from", &[BYTES, TEXT], S::Text, |_, a| convert_from(a)),
-    Builtin::new("convert_to", &[TEXT, TEXT], S::Bytea, |_, a| convert_to(a)),
+    Builtin::new("convert_from", &[BYTES, TEXT], S::Text, |_, a| {
+        text(decoded(bytes_at(a, 0), encoding(a, 1)?)?)
+    }),
+    Builtin::new("convert_to", &[TEXT, TEXT], S::Bytea, |_, a| {
+        encoded(str_at(a, 0), encoding(a, 1)?)
+    }),
+    Builtin::added("convert", &[BYTES, NAME, NAME], S::Bytea, |_, a| {
+        let (from, to) = (encoding(a, 1)?, encoding(a, 2)?);
+        encoded(&decoded(bytes_at(a, 0), from)?, to)
+    }),
+    Builtin::added("length", &[BYTES, NAME], S::Int4, |_, a| {
+        Ok(length(decoded(bytes_at(a, 0), encoding(a, 1)?)?.chars().count()))
+    }),
     Builtin::new("getdatabaseencoding", &[], S::Name, |_, _| Ok(Datum::text("UTF8"))),
     Builtin::new("pg_client_encoding", &[], S::Name, |c, _| {
         c.env.variable("client_encoding").map(Datum::text)

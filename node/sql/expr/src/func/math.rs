@@ -2,13 +2,18 @@
 
 use std::cmp::Ordering;
 
-use bigdecimal::RoundingMode;
-use crdb_value::cast::int_overflow;
-use crdb_value::{Datum, Decimal, Result, SqlError, SqlState, SqlType as S};
+use bigdecimal::num_bigint::BigInt;
+use bigdecimal::{BigDecimal, RoundingMode};
+use crdb_value::cast::{check_int, int_overflow};
+use crdb_value::{Datum, Decimal, Result, Semantics, SqlError, SqlState, SqlType as S};
+use num_integer::Integer as _;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
 
-use super::builtin::t::{FLOAT, INT, NUM};
-use super::builtin::{Arg, Builtin, Ret, decimal_at, float_at, int_at};
+use super::builtin::t::{FLOAT, INT, INT2, INT4, INT8, NUM, REAL};
+use super::builtin::{Arg, Builtin, Origin, Ret, decimal_at, float_at, int_at, invalid};
 use super::transcendental;
+use crate::EvalCtx;
 
 fn float(value: f64) -> Result<Datum> {
     Ok(Datum::Float(value))
@@ -18,9 +23,17 @@ fn dec(value: Decimal) -> Result<Datum> {
     Ok(Datum::decimal(value))
 }
 
-fn finite(value: f64, from: f64) -> Result<f64> {
+pub(super) fn finite(value: f64, from: f64) -> Result<f64> {
     if value.is_infinite() && from.is_finite() {
         return Err(SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, "value out of range: overflow"));
+    }
+    Ok(value)
+}
+
+/// Fails if a float has become zero, unless `may_be_zero`. Only PostgreSQL's semantics check it.
+pub(super) fn nonzero(value: f64, may_be_zero: bool) -> Result<f64> {
+    if value == 0.0 && !may_be_zero {
+        return Err(SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, "value out of range: underflow"));
     }
     Ok(value)
 }
@@ -54,9 +67,105 @@ pub(super) fn check_power(inverts_zero: bool, root_of_negative: bool) -> Result<
     Err(SqlError::new(SqlState::POWER_ARGUMENT, message))
 }
 
-pub(super) fn power(x: f64, y: f64) -> Result<f64> {
+pub(super) fn power(x: f64, y: f64, semantics: Semantics) -> Result<f64> {
     check_power(x == 0.0 && y < 0.0, x < 0.0 && y.fract() != 0.0 && y.is_finite())?;
-    finite(x.powf(y), x + y)
+    let is_exact = x == 0.0 || x.is_infinite() || y.is_infinite();
+    nonzero(
+        finite(x.powf(y), if is_exact { f64::INFINITY } else { x })?,
+        is_exact || !semantics.is_postgres(),
+    )
+}
+
+fn float_power(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    float(power(float_at(args, 0), float_at(args, 1), ctx.binding.semantics)?)
+}
+
+fn decimal_power(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    dec(transcendental::power(&decimal_at(args, 0), &decimal_at(args, 1), ctx.binding.semantics)?)
+}
+
+/// Returns the result of an integer function, which must fit the type of its call.
+fn fitted(ctx: &EvalCtx<'_>, value: Option<i64>) -> Result<Datum> {
+    let ty = if ctx.binding.result.is_int() { ctx.binding.result } else { S::Int8 };
+    check_int(value.ok_or_else(|| int_overflow(ty))?, ty).map(Datum::Int)
+}
+
+fn int_abs(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    fitted(ctx, int_at(args, 0).checked_abs())
+}
+
+fn int_mod(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    match int_at(args, 1) {
+        0 => Err(SqlError::new(SqlState::DIVISION_BY_ZERO, "division by zero")),
+        divisor => Ok(Datum::Int(int_at(args, 0).wrapping_rem(divisor))),
+    }
+}
+
+fn int_gcd(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    fitted(ctx, gcd(int_at(args, 0), int_at(args, 1)))
+}
+
+fn int_lcm(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let (x, y) = (int_at(args, 0), int_at(args, 1));
+    let multiple = || (x / gcd(x, y)?).checked_mul(y)?.checked_abs();
+    fitted(ctx, if x == 0 || y == 0 { Some(0) } else { multiple() })
+}
+
+/// Returns the greatest common divisor of two numerics, or their least common `MULTIPLE`.
+fn decimal_gcd<const MULTIPLE: bool>(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let (x, y) = (decimal_at(args, 0), decimal_at(args, 1));
+    let (Decimal::Finite(a), Decimal::Finite(b)) = (&x, &y) else { return dec(Decimal::NaN) };
+    let scale = x.scale().max(y.scale());
+    let [a, b] = [a, b].map(|it| it.to_big().with_scale(scale).into_bigint_and_exponent().0);
+    let digits = if MULTIPLE { a.lcm(&b) } else { a.gcd(&b) };
+    dec(Decimal::from(BigDecimal::new(digits, scale)).add(&Decimal::zero())?)
+}
+
+fn factorial(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    /// The largest number whose factorial fits a numeric.
+    const MAX: i64 = 32_177;
+    match int_at(args, 0) {
+        ..0 => Err(SqlError::new(
+            SqlState::NUMERIC_OUT_OF_RANGE,
+            "factorial of a negative number is undefined",
+        )),
+        n @ ..=MAX => dec(BigDecimal::from((1..=n).product::<BigInt>()).into()),
+        _ => Err(crdb_value::numeric_overflow()),
+    }
+}
+
+/// Returns the number of fractional digits of a numeric, without its trailing zeros.
+fn min_scale(value: &Decimal) -> Option<i64> {
+    let Decimal::Finite(finite) = value else { return None };
+    Some(finite.to_big().normalized().fractional_digit_count().max(0))
+}
+
+fn extreme<const IS_GREATEST: bool>(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let wanted = if IS_GREATEST { Ordering::Greater } else { Ordering::Less };
+    // Of equal values, CockroachDB's `greatest` returns the last.
+    let replaces =
+        |order: Ordering| order == wanted || order.is_eq() && IS_GREATEST && !ctx.is_postgres();
+    let values = args.iter().filter(|it| !it.is_null());
+    let best =
+        values.reduce(
+            |best, it| if replaces(it.compare(best, ctx.binding.semantics)) { it } else { best },
+        );
+    Ok(best.cloned().unwrap_or_default())
+}
+
+fn set_seed(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let seed = float_at(args, 0);
+    if !(-1.0..=1.0).contains(&seed) {
+        return Err(invalid(format!("setseed parameter {seed} is out of allowed range [-1,1]")));
+    }
+    *ctx.env.seeded.lock() = Some(StdRng::seed_from_u64(seed.to_bits()));
+    Ok(Datum::text(""))
+}
+
+fn random(ctx: &EvalCtx<'_>, _: &[Datum]) -> Result<Datum> {
+    float(
+        ctx.env.seeded.lock().as_mut().map_or_else(|| ctx.env.node.random_f64(), |it| it.random()),
+    )
 }
 
 pub(super) fn sqrt(x: f64) -> Result<Datum> {
@@ -69,35 +178,55 @@ pub(super) fn sqrt(x: f64) -> Result<Datum> {
     float(x.sqrt())
 }
 
-/// Returns the square root of a decimal, with a scale of at least 15.
-fn decimal_sqrt(x: &Decimal) -> Result<Datum> {
+/// Returns the square root of a decimal. It has a scale of at least 15, or with PostgreSQL's
+/// semantics about 16 significant digits.
+fn decimal_sqrt(x: &Decimal, semantics: Semantics) -> Result<Datum> {
     match x {
         Decimal::Finite(d) => {
-            let root = d.to_big().sqrt().ok_or_else(|| {
-                SqlError::new(
-                    SqlState::POWER_ARGUMENT,
-                    "cannot take square root of a negative number",
-                )
-            })?;
-            dec(Decimal::from(root).round(15.max(x.scale())))
+            let value = d.to_big();
+            if *x < Decimal::zero() {
+                return sqrt(-1.0);
+            }
+            // PostgreSQL counts the weight in groups of four digits.
+            let is_weighed = semantics.is_postgres() && *x != Decimal::zero();
+            let weight = if is_weighed { value.order_of_magnitude().div_euclid(4) } else { 0 };
+            let scale = (15 - 2 * weight).max(x.scale()).max(0);
+            dec(transcendental::sqrt(&value, if is_weighed { scale.min(1000) } else { scale }))
         }
         Decimal::NegInfinity => sqrt(-1.0),
         other => dec(other.clone()),
     }
 }
 
-fn gcd(mut a: i64, mut b: i64) -> Result<i64> {
+fn gcd(mut a: i64, mut b: i64) -> Option<i64> {
     while b != 0 {
         (a, b) = (b, a.wrapping_rem(b));
     }
-    a.checked_abs().ok_or_else(|| int_overflow(S::Int8))
+    a.checked_abs()
+}
+
+/// Like [`width_bucket`], computed exactly.
+fn decimal_width_bucket(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let ([x, low, high], count) = ([0, 1, 2].map(|at| decimal_at(args, at)), int_at(args, 3));
+    // Stand-ins that compare as the values do give the errors and the outer buckets.
+    let rank = |it: &Decimal| match it {
+        Decimal::Finite(_) => [&x, &low, &high].iter().map(|other| f64::from(it > *other)).sum(),
+        _ => it.to_f64(),
+    };
+    match width_bucket(rank(&x), rank(&low), rank(&high), count)? {
+        Datum::Int(inner) if (1..=count).contains(&inner) => {
+            let bucket = x.sub(&low)?.mul(&count.into())?.div_truncated(&high.sub(&low)?)?;
+            Ok(Datum::Int(bucket.to_i64().unwrap_or(0) + 1))
+        }
+        outer => Ok(outer),
+    }
 }
 
 /// Returns the bucket of `x` among `count` equal buckets. The bounds may be in descending order.
 fn width_bucket(x: f64, low: f64, high: f64, count: i64) -> Result<Datum> {
     let wrong = |what: &str| Err(SqlError::new(SqlState::WIDTH_BUCKET_ARGUMENT, what));
-    if !(1..i64::from(i32::MAX)).contains(&count) {
-        return wrong("count must be greater than zero and less than 2147483647");
+    if !(1..=i64::from(i32::MAX)).contains(&count) {
+        return wrong("count must be greater than zero and at most 2147483647");
     }
     if x.is_nan() || low.is_nan() || high.is_nan() {
         return wrong("operand, lower bound, and upper bound cannot be NaN");
@@ -105,7 +234,7 @@ fn width_bucket(x: f64, low: f64, high: f64, count: i64) -> Result<Datum> {
     if low.is_infinite() || high.is_infinite() {
         return wrong("lower and upper bounds must be finite");
     }
-    if low.total_cmp(&high).is_eq() {
+    if low.partial_cmp(&high) == Some(Ordering::Equal) {
         return wrong("lower bound cannot equal upper bound");
     }
     let (before, after) = if low < high { (x < low, x >= high) } else { (x > low, x <= high) };
@@ -113,7 +242,7 @@ fn width_bucket(x: f64, low: f64, high: f64, count: i64) -> Result<Datum> {
         return Ok(Datum::Int(0));
     }
     if after {
-        return Ok(Datum::Int(count + 1));
+        return check_int(count + 1, S::Int4).map(Datum::Int);
     }
     // Halve the operands, because `high - low` may overflow a float.
     let part = (x / 2.0 - low / 2.0) / (high / 2.0 - low / 2.0);
@@ -123,17 +252,22 @@ fn width_bucket(x: f64, low: f64, high: f64, count: i64) -> Result<Datum> {
 }
 
 pub(super) const TABLE: &[Builtin] = &[
-    Builtin::new("abs", &[INT], S::Int8, |_, a| {
-        Ok(Datum::Int(int_at(a, 0).checked_abs().ok_or_else(|| int_overflow(S::Int8))?))
-    }),
+    Builtin::new("abs", &[INT8], S::Int8, int_abs),
+    Builtin::added("abs", &[INT4], S::Int4, int_abs).typed(),
+    Builtin::added("abs", &[INT2], S::Int2, int_abs).typed(),
+    Builtin::new("abs", &[REAL], S::Float4, |_, a| float(float_at(a, 0).abs()))
+        .origin(Origin::Corrected),
     Builtin::new("abs", &[NUM], S::Numeric, |_, a| dec(decimal_at(a, 0).abs())),
     Builtin::new("abs", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).abs())),
     Builtin::new("sign", &[NUM], S::Numeric, |_, a| {
-        dec(Decimal::from(decimal_at(a, 0).cmp(&Decimal::zero()) as i64))
+        dec(match decimal_at(a, 0) {
+            Decimal::NaN => Decimal::NaN,
+            x => Decimal::from(x.cmp(&Decimal::zero()) as i64),
+        })
     }),
     Builtin::new("sign", &[FLOAT], S::Float8, |_, a| {
         let x = float_at(a, 0);
-        float(if x == 0.0 { 0.0 } else { x.signum() })
+        float(if x == 0.0 || x.is_nan() { 0.0 } else { x.signum() })
     }),
     Builtin::new("ceil", &[NUM], S::Numeric, |_, a| {
         dec(decimal_at(a, 0).with_mode(0, RoundingMode::Ceiling))
@@ -159,7 +293,8 @@ pub(super) const TABLE: &[Builtin] = &[
         let rounded =
             Decimal::from_f64(float_at(a, 0))?.with_mode(int_at(a, 1), RoundingMode::HalfEven);
         float(rounded.to_f64())
-    }),
+    })
+    .origin(Origin::Cockroach),
     Builtin::new("trunc", &[NUM], S::Numeric, |_, a| {
         dec(decimal_at(a, 0).with_mode(0, RoundingMode::Down))
     }),
@@ -168,11 +303,16 @@ pub(super) const TABLE: &[Builtin] = &[
         dec(decimal_at(a, 0).with_mode(int_at(a, 1), RoundingMode::Down))
     }),
     Builtin::new("sqrt", &[FLOAT], S::Float8, |_, a| sqrt(float_at(a, 0))),
-    Builtin::new("sqrt", &[NUM], S::Numeric, |_, a| decimal_sqrt(&decimal_at(a, 0))),
+    Builtin::new("sqrt", &[NUM], S::Numeric, |c, a| {
+        decimal_sqrt(&decimal_at(a, 0), c.binding.semantics)
+    })
+    .by_semantics(),
     Builtin::new("cbrt", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).cbrt())),
-    Builtin::new("exp", &[FLOAT], S::Float8, |_, a| {
-        float(finite(float_at(a, 0).exp(), float_at(a, 0))?)
-    }),
+    Builtin::new("exp", &[FLOAT], S::Float8, |c, a| {
+        let x = float_at(a, 0);
+        float(nonzero(finite(x.exp(), x)?, x.is_infinite() || !c.is_postgres())?)
+    })
+    .by_semantics(),
     Builtin::new("ln", &[FLOAT], S::Float8, |_, a| logarithm(float_at(a, 0), f64::ln)),
     Builtin::new("log", &[FLOAT], S::Float8, |_, a| logarithm(float_at(a, 0), f64::log10)),
     Builtin::new("log10", &[FLOAT], S::Float8, |_, a| logarithm(float_at(a, 0), f64::log10)),
@@ -183,67 +323,51 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("log", &[NUM, NUM], S::Numeric, |_, a| {
         dec(transcendental::log(&decimal_at(a, 0), &decimal_at(a, 1))?)
     }),
-    Builtin::new("power", &[FLOAT, FLOAT], S::Float8, |_, a| {
-        float(power(float_at(a, 0), float_at(a, 1))?)
-    }),
-    Builtin::new("power", &[NUM, NUM], S::Numeric, |_, a| {
-        dec(transcendental::power(&decimal_at(a, 0), &decimal_at(a, 1))?)
-    }),
-    Builtin::new("pow", &[FLOAT, FLOAT], S::Float8, |_, a| {
-        float(power(float_at(a, 0), float_at(a, 1))?)
-    }),
-    Builtin::new("pow", &[NUM, NUM], S::Numeric, |_, a| {
-        dec(transcendental::power(&decimal_at(a, 0), &decimal_at(a, 1))?)
-    }),
-    Builtin::new("mod", &[INT, INT], S::Int8, |_, a| {
-        if int_at(a, 1) == 0 {
-            return Err(SqlError::new(SqlState::DIVISION_BY_ZERO, "division by zero"));
-        }
-        Ok(Datum::Int(int_at(a, 0).wrapping_rem(int_at(a, 1))))
-    }),
+    Builtin::new("power", &[FLOAT, FLOAT], S::Float8, float_power).by_semantics(),
+    Builtin::new("power", &[NUM, NUM], S::Numeric, decimal_power).by_semantics(),
+    Builtin::new("pow", &[FLOAT, FLOAT], S::Float8, float_power).by_semantics(),
+    Builtin::new("pow", &[NUM, NUM], S::Numeric, decimal_power).by_semantics(),
+    Builtin::new("mod", &[INT8; 2], S::Int8, int_mod),
+    Builtin::added("mod", &[INT4; 2], S::Int4, int_mod),
+    Builtin::added("mod", &[INT2; 2], S::Int2, int_mod),
     Builtin::new("mod", &[NUM, NUM], S::Numeric, |_, a| {
         dec(decimal_at(a, 0).rem(&decimal_at(a, 1))?)
     }),
     Builtin::new("div", &[NUM, NUM], S::Numeric, |_, a| {
         dec(decimal_at(a, 0).div_truncated(&decimal_at(a, 1))?)
     }),
-    Builtin::new("gcd", &[INT, INT], S::Int8, |_, a| {
-        Ok(Datum::Int(gcd(int_at(a, 0), int_at(a, 1))?))
+    Builtin::new("gcd", &[INT8; 2], S::Int8, int_gcd),
+    Builtin::added("gcd", &[INT4; 2], S::Int4, int_gcd).typed(),
+    Builtin::added("gcd", &[NUM; 2], S::Numeric, decimal_gcd::<false>),
+    Builtin::new("lcm", &[INT8; 2], S::Int8, int_lcm),
+    Builtin::added("lcm", &[INT4; 2], S::Int4, int_lcm).typed(),
+    Builtin::added("lcm", &[NUM; 2], S::Numeric, decimal_gcd::<true>),
+    Builtin::added("factorial", &[INT8], S::Numeric, factorial),
+    Builtin::added("scale", &[NUM], S::Int4, |_, a| {
+        let x = decimal_at(a, 0);
+        Ok(min_scale(&x).map_or(Datum::Null, |_| Datum::Int(x.scale())))
     }),
-    Builtin::new("lcm", &[INT, INT], S::Int8, |_, a| {
-        let (x, y) = (int_at(a, 0), int_at(a, 1));
-        if x == 0 || y == 0 {
-            return Ok(Datum::Int(0));
-        }
-        let value = (x / gcd(x, y)?).checked_mul(y).and_then(i64::checked_abs);
-        Ok(Datum::Int(value.ok_or_else(|| int_overflow(S::Int8))?))
+    Builtin::added("min_scale", &[NUM], S::Int4, |_, a| {
+        Ok(min_scale(&decimal_at(a, 0)).map_or(Datum::Null, Datum::Int))
     }),
-    Builtin::new("pi", &[], S::Float8, |_, _| float(std::f64::consts::PI)),
-    Builtin::new("degrees", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).to_degrees())),
-    Builtin::new("radians", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).to_radians())),
-    Builtin::new("sin", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).sin())),
-    Builtin::new("cos", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).cos())),
-    Builtin::new("tan", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).tan())),
-    Builtin::new("asin", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).asin())),
-    Builtin::new("acos", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).acos())),
-    Builtin::new("atan", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).atan())),
-    Builtin::new("atan2", &[FLOAT, FLOAT], S::Float8, |_, a| {
-        float(float_at(a, 0).atan2(float_at(a, 1)))
+    Builtin::added("trim_scale", &[NUM], S::Numeric, |_, a| {
+        let x = decimal_at(a, 0);
+        dec(x.round(min_scale(&x).unwrap_or(0)))
     }),
-    Builtin::new("width_bucket", &[FLOAT, FLOAT, FLOAT, INT], S::Int8, |_, a| {
+    Builtin::integer("width_bucket", &[FLOAT, FLOAT, FLOAT, INT], |_, a| {
         width_bucket(float_at(a, 0), float_at(a, 1), float_at(a, 2), int_at(a, 3))
     }),
-    Builtin::new("random", &[], S::Float8, |c, _| float(c.env.node.random_f64())).volatile(),
-    Builtin::new("greatest", &[Arg::Elem], S::Text, |_, a| {
-        Ok(a.iter().filter(|v| !v.is_null()).max().cloned().unwrap_or_default())
-    })
-    .variadic()
-    .non_strict()
-    .returns(Ret::Elem),
-    Builtin::new("least", &[Arg::Elem], S::Text, |_, a| {
-        Ok(a.iter().filter(|v| !v.is_null()).min().cloned().unwrap_or_default())
-    })
-    .variadic()
-    .non_strict()
-    .returns(Ret::Elem),
+    Builtin::added("width_bucket", &[NUM, NUM, NUM, INT4], S::Int4, decimal_width_bucket),
+    Builtin::new("random", &[], S::Float8, random).volatile(),
+    Builtin::added("setseed", &[FLOAT], S::Void, set_seed).with_effects(),
+    Builtin::new("greatest", &[Arg::Common], S::Text, extreme::<true>)
+        .variadic()
+        .non_strict()
+        .by_semantics()
+        .returns(Ret::Elem),
+    Builtin::new("least", &[Arg::Common], S::Text, extreme::<false>)
+        .variadic()
+        .non_strict()
+        .by_semantics()
+        .returns(Ret::Elem),
 ];

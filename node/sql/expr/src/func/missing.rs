@@ -5,37 +5,24 @@
 use crdb_value::SqlError;
 
 /// The name prefixes of function families that are missing or incomplete.
-const PREFIXES: &[&str] = &[
-    "has_", "inet_", "json_", "jsonb_", "pg_", "pgp_", "regr_", "to_reg", "ts_", "txid_", "xml",
-    "xpath",
-];
+const PREFIXES: &[&str] =
+    &["has_", "inet_", "pg_", "pgp_", "to_reg", "ts_", "txid_", "xml", "xpath"];
 
 /// Names outside those families, separated by spaces.
 const NAMES: &[&str] = &[
     // Multi-region databases.
     "crdb_internal.validate_multi_region_zone_configs",
-    // Numbers.
-    "acosd acosh asind asinh atan2d atand atanh cosd cosh cot cotd factorial min_scale setseed \
-     sind sinh tand tanh trim_scale",
-    // Strings and bytes.
-    "bit_count convert get_bit get_byte is_normalized normalize \
-     parse_ident regexp_count regexp_instr regexp_substr set_bit set_byte sha224 \
-     sha384 sha512 string_to_table to_ascii to_number unistr",
-    // Times.
-    "date_bin justify_interval make_interval make_time make_timestamptz timeofday to_date",
-    // Arrays and rows.
-    "array_dims array_fill array_positions array_replace array_to_json trim_array",
-    // Aggregates.
-    "bit_xor corr covar_pop covar_samp percentile_cont percentile_disc",
-    // Functions of unsupported types: ranges, networks and text search.
-    "daterange int4range int8range numrange tsrange tstzrange \
-     isempty lower_inc lower_inf upper_inc upper_inf broadcast family host hostmask masklen \
-     netmask network set_masklen phraseto_tsquery plainto_tsquery setweight to_tsquery \
-     to_tsvector websearch_to_tsquery",
-    // The functions of pgcrypto other than its generators, except those that start with `pgp_`.
-    "armor crypt dearmor decrypt decrypt_iv digest encrypt encrypt_iv gen_salt hmac",
+    // Functions of unsupported types: composites, ranges and text search.
+    "jsonb_populate_record jsonb_populate_recordset json_populate_record json_populate_recordset \
+     daterange int4range int8range numrange tsrange tstzrange range_agg range_intersect_agg \
+     isempty lower_inc lower_inf upper_inc upper_inf phraseto_tsquery plainto_tsquery setweight \
+     to_tsquery to_tsvector websearch_to_tsquery json_to_tsvector jsonb_to_tsvector",
+    // The ciphers of pgcrypto, except those that start with `pgp_`.
+    "armor dearmor decrypt decrypt_iv encrypt encrypt_iv",
     // System information.
-    "aclexplode current_query oidvectortypes",
+    "aclexplode current_query",
+    // Hashes of PostgreSQL's internals, and conversions that need another server encoding.
+    "hashtext hashtextextended to_ascii",
 ];
 
 pub(super) fn names() -> impl Iterator<Item = &'static str> {

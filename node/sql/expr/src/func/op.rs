@@ -1,16 +1,19 @@
-//! The built-in operators: overload resolution and implementations.
+//! The binary operators of release 0.1-10: their resolution by CockroachDB's rules, their
+//! implementations, and their variants for PostgreSQL's semantics.
 
 use std::sync::Arc;
 
 use crdb_value::cast::{check_int, int_overflow, round_float4};
-use crdb_value::civil::DAY;
 use crdb_value::datetime::{DATE_INFINITY, DATE_NEG_INFINITY};
-use crdb_value::{Category, Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType as S};
+use crdb_value::{
+    Category, Datum, Decimal, Interval, Result, Semantics, SqlError, SqlState, SqlType as S,
+};
 
 use super::builtin::{BinaryFn, Builtin, OperatorFn};
-use super::{json, math, time, transcendental};
-use crate::posix::Flags;
-use crate::{EvalCtx, any_all, like};
+use super::time::arithmetic as time;
+use super::{json, math, transcendental};
+use crate::regex::Search;
+use crate::{CmpOp, EvalCtx, any_all, like};
 
 /// The spellings of the binary operators other than comparisons, separated by spaces.
 pub const NAMES: &str = "+ - * / // % ^ || & | # << >> ~ ~* !~ !~* ~~ ~~* !~~ !~~* -> ->> \
@@ -137,7 +140,9 @@ fn arithmetic(name: &'static str, ty: S) -> Option<BinaryFn> {
         ("/", S::Numeric) => |_, l, r| dec_op(l, r, Decimal::div),
         ("//", S::Numeric) => |_, l, r| dec_op(l, r, Decimal::div_truncated),
         ("%", S::Numeric) => |_, l, r| dec_op(l, r, Decimal::rem),
-        ("^", S::Numeric) => |_, l, r| dec_op(l, r, transcendental::power),
+        ("^", S::Numeric) => {
+            |_, l, r| dec_op(l, r, |x, y| transcendental::power(x, y, Semantics::Cockroach))
+        }
         ("+", S::Float8) => |_, l, r| float_op(l, r, |a, b| a + b),
         ("-", S::Float8) => |_, l, r| float_op(l, r, |a, b| a - b),
         ("*", S::Float8) => |_, l, r| float_op(l, r, |a, b| a * b),
@@ -154,7 +159,9 @@ fn arithmetic(name: &'static str, ty: S) -> Option<BinaryFn> {
             float_op(l, r, |a, b| a % b)
         },
         ("^", S::Float8) => |_, l, r| match (l, r) {
-            (Datum::Float(a), Datum::Float(b)) => math::power(*a, *b).map(Datum::Float),
+            (Datum::Float(a), Datum::Float(b)) => {
+                math::power(*a, *b, Semantics::Cockroach).map(Datum::Float)
+            }
             _ => Err(mismatch()),
         },
         ("+", S::Float4) => |_, l, r| float_op(l, r, |a, b| round_float4(a + b)),
@@ -166,7 +173,7 @@ fn arithmetic(name: &'static str, ty: S) -> Option<BinaryFn> {
         },
         _ => return None,
     };
-    Some(BinaryFn { name, left: ty, right: ty, result: ty, f })
+    Some(BinaryFn::new(name, [ty; 3], f))
 }
 
 fn days(value: &Datum) -> Result<i64> {
@@ -191,22 +198,10 @@ fn add_days(date: &Datum, by: i64) -> Result<Datum> {
         .ok_or_else(|| SqlError::new(SqlState::DATETIME_OVERFLOW, "date out of range"))
 }
 
-fn add_to_time(ctx: &EvalCtx<'_>, l: &Datum, interval: Interval) -> Result<Datum> {
-    Ok(match l {
-        Datum::Timestamp(t) => Datum::Timestamp(time::add_interval(*t, interval)?),
-        Datum::TimestampTz(t) => Datum::TimestampTz(time::add_interval_tz(ctx, *t, interval)?),
-        Datum::Time(t) => Datum::Time((t + interval.micros % DAY).rem_euclid(DAY)),
-        Datum::Date(_) => {
-            Datum::Timestamp(time::add_interval(days(l)?.saturating_mul(DAY), interval)?)
-        }
-        _ => return Err(mismatch()),
-    })
-}
-
 fn plus_interval(ctx: &EvalCtx<'_>, l: &Datum, r: &Datum) -> Result<Datum> {
     match (l, r) {
         (Datum::Interval(a), Datum::Interval(b)) => Ok(Datum::Interval(a.checked_add(*b)?)),
-        (l, Datum::Interval(i)) | (Datum::Interval(i), l) => add_to_time(ctx, l, *i),
+        (l, Datum::Interval(i)) | (Datum::Interval(i), l) => time::plus(ctx, l, *i),
         _ => Err(mismatch()),
     }
 }
@@ -243,7 +238,8 @@ fn scale_interval(_: &EvalCtx<'_>, l: &Datum, r: &Datum) -> Result<Datum> {
 
 /// Resolves an arithmetic operator on dates, times and intervals.
 fn resolve_datetime_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
-    let make = |left, right, result, f: OperatorFn| Some(BinaryFn { name, left, right, result, f });
+    let make =
+        |left, right, result, f: OperatorFn| Some(BinaryFn::new(name, [left, right, result], f));
     match (name, l, r) {
         ("+", S::Interval, S::Interval) => make(l, r, S::Interval, plus_interval),
         ("-", S::Interval, S::Interval) => make(l, r, S::Interval, minus_interval),
@@ -281,20 +277,12 @@ fn resolve_datetime_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         ("-", S::Timestamp, S::Date) | ("-", S::Date, S::Timestamp) => {
             make(S::Timestamp, S::Timestamp, S::Interval, minus_instant)
         }
-        ("+", S::Date, S::Time) => make(l, r, S::Timestamp, |_, l, r| match r {
-            Datum::Time(t) => {
-                let micros = days(l)?.checked_mul(DAY).and_then(|day| day.checked_add(*t));
-                let micros = micros.and_then(crdb_value::datetime::check_timestamp);
-                micros.map(Datum::Timestamp).ok_or_else(time::out_of_range)
-            }
-            _ => Err(mismatch()),
-        }),
+        ("+", S::Date, S::Time) => make(l, r, S::Timestamp, |_, l, r| time::on_date(l, r)),
         ("*", S::Interval, r) if r.is_number() => make(l, S::Float8, S::Interval, scale_interval),
         ("*", l, S::Interval) if l.is_number() => make(S::Float8, r, S::Interval, scale_interval),
         ("/", S::Interval, r) if r.is_number() => {
             make(l, S::Float8, S::Interval, |_, l, r| match (l, r) {
-                (_, Datum::Float(f)) if *f == 0.0 => Err(division_by_zero()),
-                (Datum::Interval(i), Datum::Float(f)) => Ok(Datum::Interval(i.scaled(1.0 / f)?)),
+                (Datum::Interval(i), Datum::Float(f)) => Ok(Datum::Interval(i.divided(*f)?)),
                 _ => Err(mismatch()),
             })
         }
@@ -302,21 +290,29 @@ fn resolve_datetime_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     }
 }
 
-fn matches(
+fn matches<const IS_POSTGRES: bool>(
     ctx: &EvalCtx<'_>,
     l: &Datum,
     r: &Datum,
-    insensitive: bool,
+    flags: &str,
     negated: bool,
 ) -> Result<Datum> {
-    match (l, r) {
-        (Datum::Text(text), Datum::Text(pattern)) => {
-            let flags = Flags { insensitive, ..Flags::default() };
-            let regex = like::regex(&ctx.env.node.limits, text, pattern, flags)?;
-            Ok(Datum::Bool(regex.is_match(&**text).map_err(like::regex_error)? != negated))
-        }
-        _ => Err(mismatch()),
-    }
+    let (text, pattern) = l.as_str().zip(r.as_str()).ok_or_else(mismatch)?;
+    let semantics = if IS_POSTGRES { Semantics::Postgres } else { Semantics::Cockroach };
+    Ok(Datum::Bool(
+        Search::new(&ctx.env.node.limits, semantics, text, (pattern, flags))?.has_match()?
+            != negated,
+    ))
+}
+
+fn regex_op<const IS_POSTGRES: bool>(name: &str) -> Option<OperatorFn> {
+    Some(match name {
+        "~" => |c, l, r| matches::<IS_POSTGRES>(c, l, r, "", false),
+        "~*" => |c, l, r| matches::<IS_POSTGRES>(c, l, r, "i", false),
+        "!~" => |c, l, r| matches::<IS_POSTGRES>(c, l, r, "", true),
+        "!~*" => |c, l, r| matches::<IS_POSTGRES>(c, l, r, "i", true),
+        _ => return None,
+    })
 }
 
 /// Returns the function that implements `||` with an array operand. Unlike an operator, it accepts
@@ -351,7 +347,7 @@ fn concat(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         (S::Unknown, _) | (_, S::Unknown) => (S::Text, S::Text, S::Text, text),
         _ => return None,
     };
-    Some(BinaryFn { name, left, right, result, f })
+    Some(BinaryFn::new(name, [left, right, result], f))
 }
 
 fn array_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
@@ -367,7 +363,7 @@ fn array_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         "&&" => |_, l, r| array_test(l, r, |a, b| a.iter().any(|x| array_contains(b, x))),
         _ => return None,
     };
-    Some(BinaryFn { name, left: ty, right: ty, result: S::Bool, f })
+    Some(BinaryFn::new(name, [ty, ty, S::Bool], f))
 }
 
 /// Whether an array contains `item`. NULL equals nothing, so it is never contained.
@@ -385,15 +381,11 @@ fn array_test(l: &Datum, r: &Datum, f: fn(&[Datum], &[Datum]) -> bool) -> Result
 /// Resolves a regular expression or LIKE operator, such as `~` or `~~`.
 pub fn pattern_op(name: &str) -> Option<OperatorFn> {
     Some(match name {
-        "~" => |c, l, r| matches(c, l, r, false, false),
-        "~*" => |c, l, r| matches(c, l, r, true, false),
-        "!~" => |c, l, r| matches(c, l, r, false, true),
-        "!~*" => |c, l, r| matches(c, l, r, true, true),
         "~~" => |_, l, r| is_like(l, r, false, false),
         "~~*" => |_, l, r| is_like(l, r, true, false),
         "!~~" => |_, l, r| is_like(l, r, false, true),
         "!~~*" => |_, l, r| is_like(l, r, true, true),
-        _ => return None,
+        _ => return regex_op::<false>(name),
     })
 }
 
@@ -408,7 +400,10 @@ pub static MATCH_PATTERNS: Builtin = Builtin::new("any", &[], S::Bool, |ctx, arg
     let [Datum::Text(name), Datum::Bool(all), text, Datum::Array(patterns)] = args else {
         return Ok(Datum::Null);
     };
-    let op = pattern_op(name).ok_or_else(mismatch)?;
+    let op = regex_op::<true>(name)
+        .filter(|_| ctx.is_postgres())
+        .or(pattern_op(name))
+        .ok_or_else(mismatch)?;
     let results = patterns.items.iter().map(|pattern| {
         if text.is_null() || pattern.is_null() {
             Ok(None)
@@ -419,7 +414,8 @@ pub static MATCH_PATTERNS: Builtin = Builtin::new("any", &[], S::Bool, |ctx, arg
     Ok(any_all(*all, results.collect::<Result<Vec<_>>>()?.into_iter())
         .map_or(Datum::Null, Datum::Bool))
 })
-.non_strict();
+.non_strict()
+.by_semantics();
 
 fn shift(name: &'static str, l: S) -> Option<BinaryFn> {
     let f: OperatorFn = match name {
@@ -431,7 +427,91 @@ fn shift(name: &'static str, l: S) -> Option<BinaryFn> {
         }
         _ => return None,
     };
-    Some(BinaryFn { name, left: l, right: S::Int8, result: l, f })
+    Some(BinaryFn::new(name, [l, S::Int8, l], f))
+}
+
+/// Returns the shift of an integer within its own width. It corrects that of 0.1-10, which gives
+/// results outside the narrow types.
+pub fn narrow_shift(name: &'static str, ty: S) -> Option<BinaryFn> {
+    #[expect(clippy::cast_possible_truncation, reason = "bits are shifted out")]
+    let ops: [OperatorFn; 3] = match name {
+        "<<" => [
+            |_, l, r| int_op(S::Int2, l, r, |a, b| Some(((a << (b & 31)) as i16).into())),
+            |_, l, r| int_op(S::Int4, l, r, |a, b| Some(((a << (b & 31)) as i32).into())),
+            |_, l, r| int_op(S::Int8, l, r, |a, b| Some(a << (b & 63))),
+        ],
+        ">>" => [
+            |_, l, r| int_op(S::Int2, l, r, |a, b| Some(a >> (b & 31))),
+            |_, l, r| int_op(S::Int4, l, r, |a, b| Some(a >> (b & 31))),
+            |_, l, r| int_op(S::Int8, l, r, |a, b| Some(a >> (b & 63))),
+        ],
+        _ => return None,
+    };
+    ty.is_int().then(|| BinaryFn::new(name, [ty, S::Int4, ty], by_int_width(ty, ops)))
+}
+
+/// Multiplies or divides floats. PostgreSQL also refuses a result that underflows to zero.
+fn postgres_float_op<const DIVIDES: bool, const IS_REAL: bool>(
+    _: &EvalCtx<'_>,
+    l: &Datum,
+    r: &Datum,
+) -> Result<Datum> {
+    let (Datum::Float(a), Datum::Float(b)) = (l, r) else { return Err(mismatch()) };
+    if DIVIDES && *b == 0.0 && !a.is_nan() {
+        return Err(division_by_zero());
+    }
+    let exact = if DIVIDES { a / b } else { a * b };
+    let value = math::finite(
+        if IS_REAL { round_float4(exact) } else { exact },
+        if b.is_finite() { *a } else { *b },
+    )?;
+    math::nonzero(value, *a == 0.0 || *b == 0.0 || b.is_infinite()).map(Datum::Float)
+}
+
+impl BinaryFn {
+    /// Returns the operator's variant for PostgreSQL's semantics, or else the operator.
+    #[must_use]
+    pub fn for_postgres(self) -> Self {
+        let variant: Option<OperatorFn> = match (self.name, self.result) {
+            _ if self.left == S::Jsonb => json::operators::postgres_variant(self.name),
+            ("*", S::Float4) => Some(postgres_float_op::<false, true>),
+            ("*", S::Float8) => Some(postgres_float_op::<false, false>),
+            ("/", S::Float4) => Some(postgres_float_op::<true, true>),
+            ("/", S::Float8) => Some(postgres_float_op::<true, false>),
+            ("^", S::Float8) => Some(|_, l, r| match (l, r) {
+                (Datum::Float(a), Datum::Float(b)) => {
+                    math::power(*a, *b, Semantics::Postgres).map(Datum::Float)
+                }
+                _ => Err(mismatch()),
+            }),
+            ("^", S::Numeric) => Some(|_, l, r| {
+                dec_op(l, r, |x, y| transcendental::power(x, y, Semantics::Postgres))
+            }),
+            (name, _) => regex_op::<true>(name),
+        };
+        variant.map_or(self, |f| Self { f, semantics: Semantics::Postgres, ..self })
+    }
+
+    /// Returns a comparison in PostgreSQL's order, for a type whose stored order differs.
+    pub fn postgres_order(op: CmpOp, ty: S) -> Option<Self> {
+        let f: OperatorFn = match op {
+            _ if !Semantics::Postgres.for_order_of(ty).is_postgres() => return None,
+            CmpOp::Eq | CmpOp::NotEq => return None,
+            CmpOp::Lt => |_, l, r| Ok(Datum::Bool(l.compare(r, Semantics::Postgres).is_lt())),
+            CmpOp::LtEq => |_, l, r| Ok(Datum::Bool(l.compare(r, Semantics::Postgres).is_le())),
+            CmpOp::Gt => |_, l, r| Ok(Datum::Bool(l.compare(r, Semantics::Postgres).is_gt())),
+            CmpOp::GtEq => |_, l, r| Ok(Datum::Bool(l.compare(r, Semantics::Postgres).is_ge())),
+        };
+        Some(Self {
+            semantics: Semantics::Postgres,
+            ..Self::new(op.as_str(), [ty, ty, S::Bool], f)
+        })
+    }
+
+    /// Returns the comparison that the operator makes, if it is one of [`Self::postgres_order`].
+    pub fn comparison(&self) -> Option<CmpOp> {
+        CmpOp::named(self.name)
+    }
 }
 
 /// Resolves the binary operator `name` for the operand types, if there is one.
@@ -445,7 +525,7 @@ pub fn binary(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     if name.contains('~') {
         let textual = |ty: S| ty.is_string() || ty == S::Unknown;
         let f = pattern_op(name).filter(|_| textual(l) && textual(r))?;
-        return Some(BinaryFn { name, left: S::Text, right: S::Text, result: S::Bool, f });
+        return Some(BinaryFn::new(name, [S::Text, S::Text, S::Bool], f));
     }
     if let Some(op) = array_op(name, l, r) {
         return Some(op);
@@ -481,7 +561,13 @@ pub fn comparison_type(l: S, r: S) -> Option<S> {
         other => other,
     };
     match (l, r) {
+        _ if !l.has_order() || !r.has_order() => None,
         (S::Unknown, S::Unknown) => Some(S::Text),
+        (S::Inet | S::Cidr, S::Inet | S::Cidr | S::Unknown) | (S::Unknown, S::Cidr) => {
+            Some(S::Inet)
+        }
+        (S::Bit, S::Varbit) | (S::Varbit, S::Bit) => Some(S::Varbit),
+        (S::Time, S::TimeTz) | (S::TimeTz, S::Time) => Some(S::TimeTz),
         (S::Unknown, t) | (t, S::Unknown) => Some(if t == S::Bpchar { S::Text } else { t }),
         (l, r) if l == r => Some(if l == S::Bpchar { S::Text } else { l }),
         (l, r) if l.is_oid() && r.is_oid() => Some(S::Oid),
@@ -489,7 +575,7 @@ pub fn comparison_type(l: S, r: S) -> Option<S> {
         (l, r) if l.is_number() && r.is_number() => Some(common_number(l, r)),
         (l, r) if l.is_string() && r.is_string() => Some(bare(l)),
         (l, r) if l.category() == C::DateTime && r.category() == C::DateTime => match (l, r) {
-            (S::Time, _) | (_, S::Time) => None,
+            (S::Time | S::TimeTz, _) | (_, S::Time | S::TimeTz) => None,
             (S::TimestampTz, _) | (_, S::TimestampTz) => Some(S::TimestampTz),
             _ => Some(S::Timestamp),
         },

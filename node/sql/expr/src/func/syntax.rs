@@ -1,10 +1,12 @@
 //! The functions that SQL spells as keywords or prefix operators, and that have no name to call.
 
-use crdb_value::{Datum, SqlType};
+use crdb_value::{Datum, Semantics, SqlType};
 
 use super::builtin::{Arg, Builtin, str_at};
-use super::op;
-use crate::like;
+use super::catalog::oid_at;
+use super::{op, procs};
+use crate::regex::Search;
+use crate::{Binding, EvalCtx, KeyOrder, like};
 
 pub static LIKE: Builtin =
     Builtin::new("like", &[Arg::T(SqlType::Text); 3], SqlType::Bool, |_, a| {
@@ -15,9 +17,92 @@ pub static ILIKE: Builtin =
         Ok(Datum::Bool(like::like(str_at(a, 0), str_at(a, 1), like::escape(str_at(a, 2))?, true)?))
     });
 pub static SIMILAR: Builtin =
-    Builtin::new("similar_to", &[Arg::T(SqlType::Text); 3], SqlType::Bool, |_, a| {
-        Ok(Datum::Bool(like::similar(str_at(a, 0), str_at(a, 1), like::escape(str_at(a, 2))?)?))
+    Builtin::new("similar_to", &[Arg::T(SqlType::Text); 3], SqlType::Bool, |c, a| {
+        let (text, pattern, escape) = (str_at(a, 0), str_at(a, 1), str_at(a, 2));
+        if !c.is_postgres() {
+            return like::similar(text, pattern, like::escape(escape)?).map(Datum::Bool);
+        }
+        let pattern = crdb_regex::similar_to_escape(pattern, Some(escape))?;
+        Search::new(&c.env.node.limits, Semantics::Postgres, text, (&pattern, ""))?
+            .has_match()
+            .map(Datum::Bool)
+    })
+    .by_semantics();
+
+/// Converts a value to one whose stored order is PostgreSQL's order of the first.
+pub static POSTGRES_ORDER: Builtin =
+    Builtin::new("postgres_order", &[], SqlType::Unknown, |_, a| {
+        fn key(value: &Datum) -> Datum {
+            let keys =
+                |all: &[Datum]| Datum::array(SqlType::Unknown, all.iter().map(key).collect());
+            let parts = match value {
+                Datum::Array(array) => [keys(&array.items), value.clone()],
+                Datum::Record(record) => [keys(&record.values), Datum::Null],
+                _ => [Datum::Null, value.clone()],
+            };
+            let rank = Datum::Int(if value.is_null() { 2 } else { value.is_nan().into() });
+            Datum::array(SqlType::Unknown, [rank].into_iter().chain(parts).collect())
+        }
+        Ok(a.first().map(key).unwrap_or_default())
     });
+
+/// Applies [`POSTGRES_ORDER`] to the elements of an array.
+pub static POSTGRES_ORDER_OF_ELEMENTS: Builtin =
+    Builtin::new("postgres_order", &[], SqlType::Unknown, |c, a| {
+        let Some(Datum::Array(array)) = a.first() else { return Ok(Datum::Null) };
+        let key = |it: &Datum| {
+            if it.is_null() {
+                Ok(Datum::Null)
+            } else {
+                (POSTGRES_ORDER.f)(c, std::slice::from_ref(it))
+            }
+        };
+        array.map(SqlType::Unknown, key).map(Datum::from)
+    });
+
+/// Compares two values as a sort key does, given whether it is descending and has NULL first.
+/// Returns whether the first comes earlier, or NULL if they are peers.
+pub static SORTS_BEFORE: Builtin = Builtin::new("sorts_before", &[], SqlType::Bool, |c, a| {
+    let [a, b, Datum::Bool(descending), Datum::Bool(nulls_first)] = a else {
+        return Ok(Datum::Null);
+    };
+    let order = KeyOrder {
+        descending: *descending,
+        nulls_first: *nulls_first,
+        semantics: c.binding.semantics,
+    };
+    Ok(Some(order.compare(a, b))
+        .filter(|it| it.is_ne())
+        .map_or(Datum::Null, |it| Datum::Bool(it.is_lt())))
+})
+.non_strict()
+.by_semantics();
+
+/// A call whose last argument is an array of its variadic ones. The first is the function's OID.
+pub static SPREAD: Builtin = Builtin::new("variadic", &[], SqlType::Unknown, |c, a| {
+    let ([_, fixed @ .., Datum::Array(rest)], Some(function)) = (a, procs::by_oid(oid_at(a)))
+    else {
+        return Ok(Datum::Null);
+    };
+    let args = [fixed, &rest.items].concat();
+    let types = c
+        .binding
+        .args
+        .iter()
+        .take(fixed.len())
+        .copied()
+        .chain(rest.items.iter().map(|_| rest.elem));
+    let binding = Binding { args: types.collect(), ..c.binding.clone() };
+    match function.strict && args.iter().any(Datum::is_null) {
+        true => Ok(Datum::Null),
+        false => (function.f)(&EvalCtx { binding: &binding, ..*c }, &args),
+    }
+})
+.non_strict()
+.typed()
+.by_semantics()
+.stable();
+
 pub static BIT_NOT: Builtin =
     Builtin::new("~", &[Arg::T(SqlType::Int8)], SqlType::Int8, |_, a| match a.first() {
         Some(Datum::Int(v)) => Ok(Datum::Int(!v)),

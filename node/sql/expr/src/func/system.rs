@@ -3,18 +3,14 @@
 use crdb_sql_catalog::regions::{Regions, no_regions_error};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
-use super::builtin::t::{BOOL, INT, OID, TEXT};
-use super::builtin::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at};
+use super::builtin::t::{BOOL, INT, INT8, OID, TEXT};
+use super::builtin::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at, text};
 use super::catalog::{
     constraint_text, expression_text, index_text, oid_at, serial_sequence, table_is_visible,
     type_is_visible, user_type_text, view_text,
 };
 use super::version::{postgres_version_text, version_text};
 use crate::{EvalCtx, VarChange};
-
-fn text(value: impl Into<std::sync::Arc<str>>) -> Result<Datum> {
-    Ok(Datum::text(value))
-}
 
 fn format_type(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let Some(oid) = args.first().filter(|d| !d.is_null()) else { return Ok(Datum::Null) };
@@ -28,6 +24,7 @@ fn format_type(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     text(match S::from_oid(oid) {
         // A bare `character` would mean `character(1)`.
         Some(S::Bpchar) if is_unlimited => "bpchar".to_owned(),
+        Some(S::Bit) if is_unlimited => "\"bit\"".to_owned(),
         Some(S::Array(S::Bpchar)) if is_unlimited => "bpchar[]".to_owned(),
         // PostgreSQL has no `text(n)` for CockroachDB's `STRING(n)`.
         Some(S::Text) if has_length => TypeSpec { ty: S::Varchar, typmod }.format_name(),
@@ -37,61 +34,6 @@ fn format_type(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         Some(ty) => TypeSpec { ty, typmod }.format_name(),
         None => user_type_text(ctx, oid).unwrap_or_else(|| "???".to_owned()),
     })
-}
-
-fn array_position(args: &[Datum]) -> Result<Datum> {
-    let (Some(array), Some(wanted)) = (array_at(args, 0), args.get(1)) else {
-        return Ok(Datum::Null);
-    };
-    Ok(array.items.iter().position(|i| i == wanted).map_or(Datum::Null, |p| length(p + 1)))
-}
-
-fn array_cat(args: &[Datum]) -> Result<Datum> {
-    Ok(match (array_at(args, 0), array_at(args, 1)) {
-        (Some(a), Some(b)) => {
-            Datum::array(a.elem, a.items.iter().chain(&b.items).cloned().collect())
-        }
-        (Some(a), None) | (None, Some(a)) => Datum::Array(std::sync::Arc::clone(a)),
-        (None, None) => Datum::Null,
-    })
-}
-
-fn elem_of(value: &Datum) -> S {
-    // Guess the element type of an array built from one value. Overload resolution has checked it.
-    match value {
-        Datum::Bool(_) => S::Bool,
-        Datum::Int(_) => S::Int8,
-        Datum::Float(_) => S::Float8,
-        Datum::Decimal(_) => S::Numeric,
-        Datum::Bytes(_) => S::Bytea,
-        Datum::Date(_) => S::Date,
-        Datum::Time(_) => S::Time,
-        Datum::Timestamp(_) => S::Timestamp,
-        Datum::TimestampTz(_) => S::TimestampTz,
-        Datum::Interval(_) => S::Interval,
-        Datum::Uuid(_) => S::Uuid,
-        Datum::Json(_) => S::Jsonb,
-        Datum::Oid(_) => S::Oid,
-        Datum::Record(_) => S::Record,
-        Datum::Enum(ty, _) => S::from_stored_oid(*ty).unwrap_or(S::Text),
-        Datum::Null | Datum::Text(_) | Datum::Array(_) => S::Text,
-    }
-}
-
-fn array_append(array: Option<&Datum>, item: Option<&Datum>, front: bool) -> Datum {
-    let item = item.cloned().unwrap_or_default();
-    match array {
-        Some(Datum::Array(a)) => {
-            let mut items = a.items.clone();
-            if front {
-                items.insert(0, item)
-            } else {
-                items.push(item)
-            }
-            Datum::array(a.elem, items)
-        }
-        _ => Datum::array(elem_of(&item), vec![item]),
-    }
 }
 
 fn current_setting(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
@@ -167,9 +109,11 @@ fn pretty_size(bytes: i128) -> String {
 }
 
 /// Formats a function's argument types, or its result type.
-fn signature(args: &[Datum], of_arguments: bool) -> Datum {
+fn signature(ctx: &EvalCtx<'_>, args: &[Datum], of_arguments: bool) -> Datum {
     let oid = oid_at(args);
-    let Some(found) = super::procs::all().find(|one| one.oid == oid) else { return Datum::Null };
+    let Some(found) = super::procs::all(ctx.env.dialect).find(|one| one.oid == oid) else {
+        return Datum::Null;
+    };
     let name = |oid: u32| S::from_oid(oid).map_or_else(|| "\"any\"".to_owned(), S::format_name);
     Datum::text(if of_arguments {
         found.args.into_iter().map(name).collect::<Vec<_>>().join(", ")
@@ -197,9 +141,6 @@ fn schemas(ctx: &EvalCtx<'_>, implicit: bool) -> Vec<Datum> {
     let schemas = if implicit { path.schemas() } else { path.explicit() };
     schemas.iter().map(|it| Datum::text(it.name(catalog))).collect()
 }
-
-const ARR: Arg = Arg::Arr;
-const ELEM: Arg = Arg::Elem;
 
 pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("version", &[], S::Text, |c, _| {
@@ -256,7 +197,7 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .stable(),
     Builtin::new("to_regtype", &[TEXT], S::Regtype, |c, a| to_reg_oid(c, S::Regtype, a)).stable(),
-    Builtin::new("pg_size_pretty", &[INT], S::Text, |_, a| text(pretty_size(int_at(a, 0).into()))),
+    Builtin::new("pg_size_pretty", &[INT8], S::Text, |_, a| text(pretty_size(int_at(a, 0).into()))),
     // CockroachDB uses this for telemetry. It is a no-op here.
     Builtin::new("crdb_internal.increment_feature_counter", &[TEXT], S::Bool, |_, _| {
         Ok(Datum::Bool(true))
@@ -311,11 +252,12 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("pg_get_expr", &[TEXT, OID], S::Text, |_, a| text(str_at(a, 0))),
     Builtin::new("pg_get_expr", &[TEXT, OID, BOOL], S::Text, |c, a| Ok(expression_text(c, a)))
         .stable(),
-    Builtin::new("pg_function_is_visible", &[OID], S::Bool, |_, a| {
-        Ok(super::procs::name_of(oid_at(a)).map_or(Datum::Null, |_| Datum::Bool(true)))
+    Builtin::new("pg_function_is_visible", &[OID], S::Bool, |c, a| {
+        Ok(super::procs::name_of(oid_at(a), c.env.dialect)
+            .map_or(Datum::Null, |_| Datum::Bool(true)))
     }),
-    Builtin::new("pg_get_function_result", &[OID], S::Text, |_, a| Ok(signature(a, false))),
-    Builtin::new("pg_get_function_arguments", &[OID], S::Text, |_, a| Ok(signature(a, true))),
+    Builtin::new("pg_get_function_result", &[OID], S::Text, |c, a| Ok(signature(c, a, false))),
+    Builtin::new("pg_get_function_arguments", &[OID], S::Text, |c, a| Ok(signature(c, a, true))),
     // There are no extended statistics, and tablespaces have no location.
     Builtin::new("pg_get_statisticsobjdef_columns", &[OID], S::Text, |_, _| Ok(Datum::Null)),
     Builtin::new("pg_tablespace_location", &[OID], S::Text, |_, _| text("")),
@@ -341,52 +283,24 @@ pub(super) const TABLE: &[Builtin] = &[
         Ok(Datum::Bool(false))
     })
     .stable(),
-    Builtin::new("array_length", &[ARR, INT], S::Int8, |_, a| {
-        Ok(match array_at(a, 0) {
-            Some(array) if int_at(a, 1) == 1 && !array.items.is_empty() => {
-                length(array.items.len())
-            }
-            _ => Datum::Null,
-        })
-    }),
-    Builtin::new("cardinality", &[ARR], S::Int8, |_, a| {
-        Ok(array_at(a, 0).map_or(Datum::Null, |array| length(array.items.len())))
-    }),
-    Builtin::new("array_upper", &[ARR, INT], S::Int8, |_, a| {
-        Ok(match array_at(a, 0) {
-            Some(array) if int_at(a, 1) == 1 && !array.items.is_empty() => {
-                length(array.items.len())
-            }
-            _ => Datum::Null,
-        })
-    }),
-    Builtin::new("array_lower", &[ARR, INT], S::Int8, |_, a| {
-        Ok(match array_at(a, 0) {
-            Some(array) if int_at(a, 1) == 1 && !array.items.is_empty() => Datum::Int(1),
-            _ => Datum::Null,
-        })
-    }),
-    Builtin::new("array_position", &[ARR, ELEM], S::Int8, |_, a| array_position(a)).non_strict(),
-    Builtin::new("array_append", &[ARR, ELEM], S::Text, |_, a| {
-        Ok(array_append(a.first(), a.get(1), false))
+    Builtin::added("oidvectortypes", &[Arg::T(S::OidVector)], S::Text, |c, a| {
+        let types = array_at(a, 0).into_iter().flat_map(|it| &it.items);
+        let names = types.map(|it| {
+            Ok(format_type(c, std::slice::from_ref(it))?.to_text(S::Text, &c.env.format))
+        });
+        text(names.collect::<Result<Vec<_>>>()?.join(", "))
     })
-    .non_strict()
-    .returns(Ret::Arr),
-    Builtin::new("array_prepend", &[ELEM, ARR], S::Text, |_, a| {
-        Ok(array_append(a.get(1), a.first(), true))
+    .stable(),
+    Builtin::added("num_nulls", &[Arg::Any], S::Int4, |_, a| {
+        Ok(length(a.iter().filter(|it| it.is_null()).count()))
     })
-    .non_strict()
-    .returns(Ret::Arr),
-    Builtin::new("array_cat", &[ARR, ARR], S::Text, |_, a| array_cat(a))
-        .non_strict()
-        .returns(Ret::Arr),
-    Builtin::new("array_remove", &[ARR, ELEM], S::Text, |_, a| {
-        let (Some(array), Some(item)) = (array_at(a, 0), a.get(1)) else { return Ok(Datum::Null) };
-        let kept = array.items.iter().filter(|i| *i != item).cloned().collect();
-        Ok(Datum::array(array.elem, kept))
+    .variadic()
+    .non_strict(),
+    Builtin::added("num_nonnulls", &[Arg::Any], S::Int4, |_, a| {
+        Ok(length(a.iter().filter(|it| !it.is_null()).count()))
     })
-    .non_strict()
-    .returns(Ret::Arr),
+    .variadic()
+    .non_strict(),
     Builtin::new("txid_current", &[], S::Int8, |c, _| {
         Ok(Datum::Int(c.env.transaction_identity().id))
     })

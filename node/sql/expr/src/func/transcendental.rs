@@ -9,7 +9,7 @@ use std::f64::consts::{LN_10, LOG10_E};
 use bigdecimal::num_bigint::BigInt;
 use bigdecimal::{BigDecimal, One as _, Signed as _, ToPrimitive as _, Zero as _};
 use crdb_value::cast::int_to_float;
-use crdb_value::{Decimal, Result, numeric_overflow, pow10};
+use crdb_value::{Decimal, Result, Semantics, numeric_overflow, pow10};
 
 use super::math;
 
@@ -51,20 +51,34 @@ pub(super) fn exp(x: &Decimal) -> Result<Decimal> {
     exponential(weight, result_scale(weight, &[x]), |_| finite.to_big().into_owned())
 }
 
+/// Returns the square root of a number that is not negative, rounded to `scale`.
+pub(super) fn sqrt(x: &BigDecimal, scale: i64) -> Decimal {
+    Decimal::from(BigDecimal::new(to_fixed(x, 2 * (scale + 1)).sqrt(), scale + 1)).round(scale)
+}
+
 /// Returns `x` to the power of `y`.
-pub(super) fn power(x: &Decimal, y: &Decimal) -> Result<Decimal> {
+pub(super) fn power(x: &Decimal, y: &Decimal, semantics: Semantics) -> Result<Decimal> {
     let (Decimal::Finite(base), Decimal::Finite(exponent)) = (x, y) else {
-        return Decimal::from_f64(math::power(x.to_f64(), y.to_f64())?);
+        // A finite operand only counts by its sign and its side of 1, which a float may lose.
+        let [x, y] = [x, y].map(|it| match (it, it.to_f64()) {
+            (Decimal::Finite(_), float) if float.is_infinite() => f64::MAX.copysign(float),
+            (_, float) => float,
+        });
+        return Decimal::from_f64(math::power(x, y, Semantics::Cockroach)? + 0.0);
     };
     let (base, exponent) = (&*base.to_big(), &*exponent.to_big());
     let zero_inverted = base.is_zero() && exponent.is_negative();
     math::check_power(zero_inverted, base.is_negative() && !exponent.is_integer())?;
+    // PostgreSQL 15 ignores the size of the result if the exponent is an `int4`.
+    let is_small = semantics.is_postgres() && exponent.is_integer() && exponent.to_i32().is_some();
+    let scale_for =
+        |weight| if is_small { result_scale(0.0, &[x]) } else { result_scale(weight, &[x, y]) };
     if base.is_zero() || exponent.is_zero() {
-        return Ok(Decimal::from(i64::from(exponent.is_zero())).round(result_scale(0.0, &[x, y])));
+        return Ok(Decimal::from(i64::from(exponent.is_zero())).round(scale_for(0.0)));
     }
     let size = base.abs();
     let weight = power_weight(&size, exponent);
-    let scale = result_scale(weight, &[x, y]);
+    let scale = scale_for(weight);
     let result = match exact_power(&size, exponent, scale) {
         Some(exact) => Decimal::from(exact).round(scale),
         None => exponential(weight, scale, |digits| {

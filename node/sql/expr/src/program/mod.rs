@@ -21,7 +21,8 @@
 //!    statement gets to that row.
 //! 3. The replica checks a program by the rules by which the gateway chose it, see `pushable`.
 //! 4. Programs are sent from `Version::SCALE` on. A further operator, function, cast or aggregate
-//!    needs a new version, and a test freezes their list.
+//!    needs a new version, and a test freezes their list. The analyzer chooses those of 0.2 only
+//!    once that version is active.
 
 mod interpreter;
 mod pushable;

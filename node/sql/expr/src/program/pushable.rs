@@ -6,11 +6,11 @@
 
 use std::sync::LazyLock;
 
-use crdb_value::{SqlType, TypeSpec};
+use crdb_value::{Semantics, SqlType, TypeSpec};
 
 use crate::func::agg::AggKind;
-use crate::func::{Arg, BinaryFn, Builtin, op, procs, syntax};
-use crate::{AggCall, Expr};
+use crate::func::{Arg, BinaryFn, Builtin, Origin, op, procs, syntax};
+use crate::{AggCall, CmpOp, Expr};
 
 /// The maximum depth of an expression, and the maximum number of conjuncts of a filter. Together
 /// they stay below the nesting that protobuf decodes.
@@ -32,21 +32,31 @@ const FUNCTION_NAMES: &str = "length char_length character_length octet_length u
 /// The functions that a program may call, by their signatures on the wire.
 pub(super) static FUNCTIONS: LazyLock<Vec<(String, &'static Builtin)>> = LazyLock::new(|| {
     let is_linear = |function: &&Builtin| match (function.name, function.args) {
-        ("substring", [_, Arg::T(SqlType::Text)]) => false,
+        ("substring", [_, Arg::T(SqlType::Text), ..]) => false,
         ("btrim" | "ltrim" | "rtrim" | "round" | "trunc", args) => args.len() == 1,
         _ => true,
     };
-    let named = FUNCTION_NAMES.split_whitespace().flat_map(procs::candidates).copied();
+    // The other dialects reach most added overloads before an upgrade is finalized, but not these.
+    let is_gated =
+        |it: &&Builtin| it.origin != Origin::Added || ["lower", "mod"].contains(&it.name);
+    let named =
+        FUNCTION_NAMES.split_whitespace().flat_map(procs::candidates).copied().filter(is_gated);
     let negations = SqlType::scalars().iter().filter(|ty| ty.is_number());
     let operators = negations.filter_map(|ty| syntax::negation(*ty));
     let all = named.chain(operators).chain([&syntax::LIKE, &syntax::ILIKE, &syntax::BIT_NOT]);
     all.filter(is_linear).map(|function| (signature(function), function)).collect()
 });
 
+/// Returns the name of an overload on the wire. Those of 0.2 end in that version.
 fn signature(function: &Builtin) -> String {
-    let name = |arg: &Arg| if let Arg::T(ty) = arg { ty.pg_name() } else { "any" };
+    let name = |arg: &Arg| match arg {
+        Arg::T(ty) => ty.pg_name(),
+        Arg::Integer => SqlType::Int8.pg_name(),
+        _ => "any",
+    };
     let args: Vec<&str> = function.args.iter().map(name).collect();
-    format!("{}({})", function.name, args.join(","))
+    let is_new = matches!(function.origin, Origin::Added | Origin::Corrected);
+    format!("{}({}){}", function.name, args.join(","), if is_new { " 0.2" } else { "" })
 }
 
 /// Returns the signature of a function that a program may call.
@@ -55,8 +65,26 @@ pub(super) fn signature_of(function: &Builtin) -> Option<&'static str> {
     found.map(|(signature, _)| signature.as_str())
 }
 
-/// Resolves an operator that a program may contain.
-pub(super) fn operator(name: &str, left: SqlType, right: SqlType) -> Option<BinaryFn> {
+/// Resolves an operator that a program may contain. Those with PostgreSQL's semantics are sent
+/// from `Version::V0_2` on.
+pub(super) fn operator(
+    name: &str,
+    (left, right): (SqlType, SqlType),
+    semantics: Semantics,
+) -> Option<BinaryFn> {
+    if !semantics.is_postgres() {
+        return released_operator(name, left, right);
+    }
+    let found = match CmpOp::named(name) {
+        Some(op) => {
+            BinaryFn::postgres_order(op, left).filter(|_| left == right && left.is_number())
+        }
+        None => released_operator(name, left, right).map(BinaryFn::for_postgres),
+    };
+    found.filter(|it| it.semantics == semantics)
+}
+
+fn released_operator(name: &str, left: SqlType, right: SqlType) -> Option<BinaryFn> {
     let find = |names: &[&'static str]| names.iter().copied().find(|known| *known == name);
     let name = match (left, right) {
         _ if left.is_number() && right.is_number() => find(ARITHMETIC),
@@ -106,14 +134,17 @@ fn is_pushable_within(expr: &Expr, depth: usize) -> bool {
             let is_linear = right.is_row_independent()
                 || !LIKE.contains(&op.name)
                     && (left.is_row_independent() || !CONTAINMENT.contains(&op.name));
-            is_linear && operator(op.name, op.left, op.right).is_some()
+            is_linear && operator(op.name, (op.left, op.right), op.semantics).is_some()
         }
         Expr::Call(function, args) => {
             let has_pattern = matches!(function.0.name, "like" | "ilike");
             signature_of(function.0).is_some()
+                && function.1.is_none()
                 && (!has_pattern || args.iter().skip(1).all(Expr::is_row_independent))
         }
-        Expr::Cast { from, to, .. } => is_pushable_cast(*from, *to),
+        Expr::Cast { from, to, semantics, .. } => {
+            !semantics.is_postgres() && is_pushable_cast(*from, *to)
+        }
         Expr::Column(_)
         | Expr::Compare(..)
         | Expr::And(..)
@@ -182,13 +213,12 @@ fn is_mergeable(agg: &AggCall) -> bool {
     match agg.kind {
         AggKind::CountRows
         | AggKind::Count
-        | AggKind::Min
-        | AggKind::Max
+        | AggKind::Min(_)
+        | AggKind::Max(_)
         | AggKind::BoolAnd
         | AggKind::BoolOr
-        | AggKind::BitAnd
-        | AggKind::BitOr
         | AggKind::AnyNotNull => true,
+        AggKind::BitAnd | AggKind::BitOr => agg.arg_type.is_int(),
         // A sum of floats would change with the boundaries of ranges and responses.
         AggKind::Sum
         | AggKind::Avg
@@ -196,6 +226,6 @@ fn is_mergeable(agg: &AggCall) -> bool {
         | AggKind::StddevPop
         | AggKind::VarSamp
         | AggKind::VarPop => agg.arg_type.is_int() || agg.arg_type == SqlType::Numeric,
-        AggKind::StringAgg | AggKind::ArrayAgg | AggKind::JsonAgg => false,
+        _ => false,
     }
 }

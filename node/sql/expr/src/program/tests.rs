@@ -1,9 +1,10 @@
 //! Tests of the operations that programs may contain, and of programs that no gateway sends.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 
 use crdb_storage::evaluate::ScanInterpreter as _;
-use crdb_value::{Datum, Decimal, Interval, SqlType, TypeSpec, json};
+use crdb_value::{Datum, Decimal, Interval, Semantics, SqlType, TypeSpec, json};
 use prost::Message as _;
 
 use super::Interpreter;
@@ -13,7 +14,7 @@ use super::wire_expr::{ProgramExpr, ProgramExprKind};
 use crate::func::agg::PartialState;
 use crate::func::tests::env;
 use crate::func::{BinaryFn, op};
-use crate::{EvalCtx, Expr, FuncRef};
+use crate::{CmpOp, EvalCtx, Expr, FuncRef};
 
 fn type_pairs() -> impl Iterator<Item = (SqlType, SqlType)> {
     let types = || SqlType::scalars().iter().copied().chain(SqlType::Text.array_of());
@@ -21,8 +22,12 @@ fn type_pairs() -> impl Iterator<Item = (SqlType, SqlType)> {
 }
 
 fn operators() -> impl Iterator<Item = BinaryFn> {
-    let resolve = |name| type_pairs().filter_map(move |(left, right)| operator(name, left, right));
-    op::NAMES.split_whitespace().flat_map(resolve)
+    let names = op::NAMES.split_whitespace().chain(CmpOp::ALL.map(CmpOp::as_str));
+    let resolve =
+        |name, semantics| type_pairs().filter_map(move |types| operator(name, types, semantics));
+    names.flat_map(move |name| {
+        resolve(name, Semantics::Cockroach).chain(resolve(name, Semantics::Postgres))
+    })
 }
 
 fn casts() -> impl Iterator<Item = (SqlType, SqlType)> {
@@ -32,15 +37,25 @@ fn casts() -> impl Iterator<Item = (SqlType, SqlType)> {
 #[test]
 fn the_operations_of_programs_are_frozen() {
     let functions = FUNCTIONS.iter().map(|(signature, _)| format!("function {signature}\n"));
-    let operators = operators()
-        .map(|op| format!("operator {} {} {}\n", op.left.pg_name(), op.name, op.right.pg_name()));
+    let operators = operators().map(|op| {
+        let version = if op.semantics.is_postgres() { " 0.2" } else { "" };
+        format!("operator {} {} {}{version}\n", op.left.pg_name(), op.name, op.right.pg_name())
+    });
     let casts = casts().map(|(from, to)| format!("cast {} {}\n", from.pg_name(), to.pg_name()));
     let aggregates = AGGREGATES.iter().map(|(name, _)| format!("aggregate {name}\n"));
-    let found: String = functions.chain(operators).chain(casts).chain(aggregates).collect();
+    let found: BTreeSet<String> =
+        functions.chain(operators).chain(casts).chain(aggregates).collect();
+    let frozen = [
+        include_str!("../../../../../compat/programs/0.1-10-operations.txt"),
+        include_str!("../../../../../compat/programs/0.2-operations.txt"),
+    ];
+    let frozen: BTreeSet<String> =
+        frozen.concat().split_inclusive('\n').map(str::to_owned).collect();
     assert!(
-        found == include_str!("../../../../../compat/programs/0.1-10-operations.txt"),
-        "Nodes of version 0.1-10 accept exactly the frozen operations. Send others only behind a \
-         new version gate. The operations are now:\n{found}"
+        found == frozen,
+        "Nodes of a release accept exactly the frozen operations. Send others only behind a new \
+         version gate. These differ:\n{}",
+        String::from_iter(found.symmetric_difference(&frozen).cloned())
     );
 }
 
@@ -70,7 +85,7 @@ fn no_operation_panics_on_operands_of_the_wrong_type() {
         operators().map(|op| Expr::Binary(op, column(0), column(1))).collect();
     exprs.extend(FUNCTIONS.iter().map(|(_, function)| {
         let args = (0..function.args.len()).map(|nth| Expr::Column(nth.min(1)));
-        Expr::Call(FuncRef(function), args.collect())
+        Expr::Call(FuncRef::new(function), args.collect())
     }));
     exprs.extend(casts().map(|(from, to)| Expr::Cast {
         expr: column(0),

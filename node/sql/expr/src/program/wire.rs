@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use crdb_sql_catalog::encoding::{put_datum, take_datum};
-use crdb_value::{Datum, Decimal, Result, SqlError, SqlState};
+use crdb_value::{Datum, Decimal, Result, Semantics, SqlError, SqlState};
 use prost::Message as _;
 
 use super::wire_expr::ProgramExpr;
@@ -81,8 +81,8 @@ pub(super) const AGGREGATES: &[(&str, AggKind)] = &[
     ("count", AggKind::Count),
     ("sum", AggKind::Sum),
     ("avg", AggKind::Avg),
-    ("min", AggKind::Min),
-    ("max", AggKind::Max),
+    ("min", AggKind::Min(Semantics::Cockroach)),
+    ("max", AggKind::Max(Semantics::Cockroach)),
     ("bool_and", AggKind::BoolAnd),
     ("bool_or", AggKind::BoolOr),
     ("bit_and", AggKind::BitAnd),
@@ -92,6 +92,8 @@ pub(super) const AGGREGATES: &[(&str, AggKind)] = &[
     ("var_samp", AggKind::VarSamp),
     ("var_pop", AggKind::VarPop),
     ("any_not_null", AggKind::AnyNotNull),
+    ("min 0.2", AggKind::Min(Semantics::Postgres)),
+    ("max 0.2", AggKind::Max(Semantics::Postgres)),
 ];
 
 /// The output of a program for one response. Sent from `Version::SCALE` on.

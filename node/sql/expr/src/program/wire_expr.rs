@@ -3,8 +3,8 @@
 use std::cell::Cell;
 
 use bytes::Bytes;
-use crdb_sql_catalog::encoding::{encode_datum, take_datum};
-use crdb_value::{Datum, SqlType, TypeSpec};
+use crdb_sql_catalog::encoding::{encode_datum, is_released_value, take_datum};
+use crdb_value::{Datum, Semantics, SqlType, TypeSpec};
 
 use super::pushable::{FUNCTIONS, operator, signature_of};
 use crate::func::syntax;
@@ -29,7 +29,8 @@ pub(super) struct ProgramExpr {
     /// The OIDs of an operator's operand types, or of a cast's source and target.
     #[prost(uint32, repeated, tag = "6")]
     pub(super) types: Vec<u32>,
-    /// Whether a test is negated, a comparison is with ALL, or a cast is explicit.
+    /// Whether a test is negated, a comparison is with ALL, a cast is explicit, or an operator
+    /// has PostgreSQL's semantics.
     #[prost(bool, tag = "7")]
     pub(super) flag: bool,
 }
@@ -75,7 +76,8 @@ impl ProgramExpr {
         }
         let mut wire = match expr {
             _ if expr.is_row_independent() => {
-                let value = encode_datum(&*expr.eval_ref(eval, &[]).ok()?);
+                let value = expr.eval_ref(eval, &[]).ok().filter(|it| is_released_value(it))?;
+                let value = encode_datum(&value);
                 room.set(room.get().checked_sub(value.len())?);
                 return decode_value(&value).map(|_| Self { value, ..of(Kind::Constant, false) });
             }
@@ -85,7 +87,7 @@ impl ProgramExpr {
             }
             Expr::Binary(op, ..) => {
                 let types = vec![op.left.oid(), op.right.oid()];
-                Self { types, ..named(Kind::Operator, op.name, false) }
+                Self { types, ..named(Kind::Operator, op.name, op.semantics.is_postgres()) }
             }
             Expr::Compare(op, ..) => named(Kind::Comparison, op.as_str(), false),
             Expr::Call(function, _) => named(Kind::Call, signature_of(function.0)?, false),
@@ -146,14 +148,15 @@ impl ProgramExpr {
                 Expr::Column(usize::try_from(self.number).ok().filter(|at| *at < width)?)
             }
             Kind::Operator => {
-                let (left, right) = self.type_pair()?;
-                Expr::Binary(operator(&self.name, left, right)?, next()?, next()?)
+                let semantics = if self.flag { Semantics::Postgres } else { Semantics::Cockroach };
+                Expr::Binary(operator(&self.name, self.type_pair()?, semantics)?, next()?, next()?)
             }
-            Kind::Comparison => Expr::Compare(self.comparison()?, next()?, next()?),
+            Kind::Comparison => Expr::Compare(CmpOp::named(&self.name)?, next()?, next()?),
             Kind::Call => {
                 let (_, function) = FUNCTIONS.iter().find(|(name, _)| *name == self.name)?;
                 let has_arity = function.variadic || function.args.len() == operands.len();
-                has_arity.then(|| Expr::Call(FuncRef(function), operands.by_ref().collect()))?
+                has_arity
+                    .then(|| Expr::Call(FuncRef::new(function), operands.by_ref().collect()))?
             }
             Kind::And => Expr::And(next()?, next()?),
             Kind::Or => Expr::Or(next()?, next()?),
@@ -166,7 +169,7 @@ impl ProgramExpr {
                 Expr::InList { expr: next()?, list: operands.by_ref().collect(), negated }
             }
             Kind::Quantified => {
-                let (op, all) = (self.comparison()?, self.flag);
+                let (op, all) = (CmpOp::named(&self.name)?, self.flag);
                 Expr::Quantified { left: next()?, op, array: next()?, all }
             }
             Kind::Case => {
@@ -181,7 +184,13 @@ impl ProgramExpr {
             Kind::Cast => {
                 let (from, ty) = self.type_pair()?;
                 let to = TypeSpec { ty, typmod: self.number };
-                Expr::Cast { expr: next()?, from, to, explicit: self.flag }
+                Expr::Cast {
+                    expr: next()?,
+                    from,
+                    to,
+                    explicit: self.flag,
+                    semantics: Semantics::Cockroach,
+                }
             }
         };
         // The gateway folds what reads no column, and the rules do not look inside such parts.
@@ -193,11 +202,6 @@ impl ProgramExpr {
         let [first, second] = *self.types else { return None };
         SqlType::from_stored_oid(first).zip(SqlType::from_stored_oid(second))
     }
-
-    fn comparison(&self) -> Option<CmpOp> {
-        let all = [CmpOp::Eq, CmpOp::NotEq, CmpOp::Lt, CmpOp::LtEq, CmpOp::Gt, CmpOp::GtEq];
-        all.into_iter().find(|op| op.as_str() == self.name)
-    }
 }
 
 /// Returns the operator for a LIKE with the default escape character. Unlike a function, an
@@ -205,8 +209,9 @@ impl ProgramExpr {
 fn like_as_operator(expr: &Expr) -> Option<Expr> {
     let Expr::Call(function, args) = expr else { return None };
     let [text, pattern, Expr::Const(escape)] = args.as_slice() else { return None };
-    let is_like = *function == FuncRef(&syntax::LIKE) && escape.as_str() == Some("\\");
-    let op = is_like.then(|| operator("~~", SqlType::Text, SqlType::Text))??;
+    let is_like = *function == FuncRef::new(&syntax::LIKE) && escape.as_str() == Some("\\");
+    let op =
+        is_like.then(|| operator("~~", (SqlType::Text, SqlType::Text), Semantics::Cockroach))??;
     Some(Expr::Binary(op, Box::new(text.clone()), Box::new(pattern.clone())))
 }
 

@@ -179,9 +179,10 @@ impl Display for Expr {
             Expr::InSubquery { expr, query, negated, .. } => {
                 write!(f, "{} {}IN ({query})", Operand(expr), not(*negated))
             }
-            Expr::Between { expr, low, high, negated, .. } => {
+            Expr::Between { expr, low, high, symmetric, negated, .. } => {
+                let any_order = if *symmetric { "SYMMETRIC " } else { "" };
                 let (low, high) = (Operand(low), Operand(high));
-                write!(f, "{} {}BETWEEN {low} AND {high}", Operand(expr), not(*negated))
+                write!(f, "{} {}BETWEEN {any_order}{low} AND {high}", Operand(expr), not(*negated))
             }
             Expr::Like { expr, pattern, kind, escape, negated, .. } => {
                 let kind = match kind {
@@ -251,22 +252,13 @@ impl Expr {
             Expr::Subscript { expr, subscript } => {
                 match expr.as_ref() {
                     Expr::Column(column) => column.fmt(f)?,
+                    // In parentheses, it would be no further dimension of the same subscript.
+                    Expr::Subscript { subscript: inner, .. } if subscript.continues(inner) => {
+                        expr.fmt(f)?
+                    }
                     other => write!(f, "({other})")?,
                 }
-                match subscript.as_ref() {
-                    Subscript::Index(index) => write!(f, "[{index}]"),
-                    Subscript::Slice(from, to) => {
-                        f.write_char('[')?;
-                        if let Some(from) = from {
-                            from.fmt(f)?;
-                        }
-                        f.write_char(':')?;
-                        if let Some(to) = to {
-                            to.fmt(f)?;
-                        }
-                        f.write_char(']')
-                    }
-                }
+                subscript.fmt(f)
             }
             // PostgreSQL takes a whole row as `t.*`, but not as `(t).*`.
             Expr::Field { expr, field } if field.value == ALL_FIELDS => match expr.as_ref() {
@@ -292,6 +284,21 @@ fn cast(f: &mut Formatter<'_>, expr: &Expr, ty: &TypeName) -> fmt::Result {
         }
         // `-1::int8` would parse as `-(1::int8)`.
         _ => write!(f, "CAST({expr} AS {ty})"),
+    }
+}
+
+impl Display for Subscript {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Subscript::Index(index) => write!(f, "[{index}]"),
+            Subscript::Slice(from, to) => {
+                f.write_char('[')?;
+                from.iter().try_for_each(|it| it.fmt(f))?;
+                f.write_char(':')?;
+                to.iter().try_for_each(|it| it.fmt(f))?;
+                f.write_char(']')
+            }
+        }
     }
 }
 
@@ -538,7 +545,7 @@ impl Display for TableExpr {
                 if function.column_types.is_empty() {
                     return aliased(f, function.ordinality, function.alias.as_ref());
                 }
-                f.write_str(" AS ")?;
+                f.write_str(if function.ordinality { " WITH ORDINALITY AS " } else { " AS " })?;
                 if let Some(alias) = &function.alias {
                     alias.name.fmt(f)?;
                 }

@@ -8,7 +8,7 @@ use super::{Expr, FunctionArgs, FunctionCall, Literal, WindowClause};
 use crate::keywords::is_reserved;
 
 impl FunctionCall {
-    /// Writes a call of EXTRACT or POSITION, which PostgreSQL refuses with a plain argument list.
+    /// Writes a call such as that of EXTRACT, which PostgreSQL refuses with a plain argument list.
     fn special_form(&self, f: &mut Formatter<'_>) -> Option<fmt::Result> {
         let ([name], FunctionArgs::List(args)) = (self.name.parts.as_slice(), &self.args) else {
             return None;
@@ -19,6 +19,9 @@ impl FunctionCall {
                 let is_word = field.bytes().all(|it| it.is_ascii_lowercase() || it == b'_');
                 (is_word && !field.is_empty() && !is_reserved(field))
                     .then(|| write!(f, "EXTRACT({field} FROM {from})"))
+            }
+            ("normalize", [text, Expr::Literal(Literal::String(form), _)]) => {
+                Some(write!(f, "NORMALIZE({text}, {form})"))
             }
             ("position", [text, part]) => {
                 Some(write!(f, "POSITION({} IN {})", Operand(part), Operand(text)))
@@ -47,7 +50,18 @@ impl Display for FunctionCall {
             FunctionArgs::Star => f.write_str("(*")?,
             FunctionArgs::List(items) => {
                 f.write_str(if self.distinct { "(DISTINCT " } else { "(" })?;
-                list(f, items)?;
+                let positional = items.len().saturating_sub(self.names.len());
+                for (at, item) in items.iter().enumerate() {
+                    f.write_str(if at > 0 { ", " } else { "" })?;
+                    f.write_str(if self.is_variadic && at + 1 == items.len() {
+                        "VARIADIC "
+                    } else {
+                        ""
+                    })?;
+                    let name = at.checked_sub(positional).and_then(|at| self.names.get(at));
+                    name.iter().try_for_each(|name| write!(f, "{name} => "))?;
+                    item.fmt(f)?;
+                }
             }
         }
         if !self.order_by.is_empty() {

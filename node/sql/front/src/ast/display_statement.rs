@@ -265,6 +265,11 @@ impl Display for Assignment {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match &self.target {
             AssignmentTarget::Column(column) => write!(f, "{column} = {}", self.value),
+            AssignmentTarget::Elements(column, subscripts) => {
+                column.fmt(f)?;
+                subscripts.iter().try_for_each(|it| it.fmt(f))?;
+                write!(f, " = {}", self.value)
+            }
             AssignmentTarget::Columns(columns) => {
                 f.write_char('(')?;
                 list(f, columns)?;

@@ -83,6 +83,8 @@ pub enum Expr {
         low: Box<Expr>,
         /// The upper bound.
         high: Box<Expr>,
+        /// Whether `SYMMETRIC` was written.
+        symmetric: bool,
         /// Whether `NOT` was written.
         negated: bool,
         /// The position of the expression.
@@ -444,6 +446,14 @@ pub enum Subscript {
     Slice(Option<Expr>, Option<Expr>),
 }
 
+impl Subscript {
+    /// Whether it is taken for the next dimension after `previous`. The tree has no parentheses, so
+    /// an index after a slice is taken to be one into that slice.
+    pub fn continues(&self, previous: &Self) -> bool {
+        matches!((previous, self), (Self::Index(_), _) | (_, Self::Slice(..)))
+    }
+}
+
 /// A function call.
 #[derive(Clone, Debug)]
 pub struct FunctionCall {
@@ -451,6 +461,10 @@ pub struct FunctionCall {
     pub name: ObjectName,
     /// Its arguments.
     pub args: FunctionArgs,
+    /// The names of the last arguments, which are written as `name => value`.
+    pub names: Vec<super::Ident>,
+    /// Whether `VARIADIC` precedes the last argument.
+    pub is_variadic: bool,
     /// Whether `DISTINCT` precedes the arguments.
     pub distinct: bool,
     /// `ORDER BY` inside the parentheses.
@@ -463,6 +477,24 @@ pub struct FunctionCall {
     pub over: Option<WindowClause>,
     /// Whether the call was written without parentheses, as `CURRENT_DATE` is.
     pub bare: bool,
+}
+
+impl FunctionCall {
+    /// Creates a call without clauses.
+    pub fn new(name: ObjectName, args: FunctionArgs) -> Self {
+        Self {
+            name,
+            args,
+            names: Vec::new(),
+            is_variadic: false,
+            distinct: false,
+            order_by: Vec::new(),
+            within_group: Vec::new(),
+            filter: None,
+            over: None,
+            bare: false,
+        }
+    }
 }
 
 /// The arguments of a call.

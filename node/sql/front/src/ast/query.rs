@@ -430,6 +430,8 @@ pub enum AssignmentTarget {
     Column(Ident),
     /// `(a, b) = ...`.
     Columns(Vec<Ident>),
+    /// `a[i] = ...`, with one subscript for each dimension.
+    Elements(Ident, Vec<super::Subscript>),
 }
 
 /// DELETE.

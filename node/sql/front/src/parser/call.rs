@@ -2,7 +2,7 @@
 
 use super::cursor::Cursor;
 use super::expr::Precedence;
-use crate::ast::{Expr, FunctionArgs, FunctionCall, Ident, Literal, ObjectName, WindowClause};
+use crate::ast::{Expr, FunctionArgs, FunctionCall, Ident, Literal, ObjectName, Pos, WindowClause};
 use crate::error::{ParseError, Result};
 use crate::lexer::Token;
 
@@ -11,8 +11,8 @@ impl Cursor<'_> {
     pub(super) fn call(&mut self, name: ObjectName) -> Result<FunctionCall> {
         self.expect(Token::LParen)?;
         let distinct = !self.eat_word("ALL") && self.eat_word("DISTINCT");
-        let args = self.arguments()?;
-        let mut call = FunctionCall { distinct, order_by: self.order_by()?, ..plain(name, args) };
+        let mut call = FunctionCall { distinct, ..self.arguments(name)? };
+        call.order_by = self.order_by()?;
         self.refuse_null_treatment()?;
         self.expect(Token::RParen)?;
         if self.eat_words(&["WITHIN", "GROUP"]) {
@@ -43,24 +43,60 @@ impl Cursor<'_> {
 
     /// Parses a call that has no clauses.
     pub(super) fn plain_call(&mut self, name: ObjectName) -> Result<FunctionCall> {
-        Ok(plain(name, self.in_parens(Self::arguments)?))
+        self.in_parens(|cursor| cursor.arguments(name))
     }
 
-    fn arguments(&mut self) -> Result<FunctionArgs> {
+    fn arguments(&mut self, name: ObjectName) -> Result<FunctionCall> {
         if self.eat_wildcard() {
-            return Ok(FunctionArgs::Star);
+            return Ok(FunctionCall::new(name, FunctionArgs::Star));
         }
-        if self.at(Token::RParen) {
-            return Ok(FunctionArgs::List(Vec::new()));
+        let mut call = FunctionCall::new(name, FunctionArgs::List(Vec::new()));
+        if !self.at(Token::RParen) {
+            call.args =
+                FunctionArgs::List(self.comma_separated(|cursor| cursor.argument(&mut call))?);
         }
-        let list = self.comma_separated(|cursor| {
-            cursor.refuse(&["VARIADIC"], "VARIADIC arguments")?;
-            if cursor.lexeme(1).is_any(&["=>", ":"]) {
-                return Err(ParseError::unsupported("named function arguments", cursor.pos()));
+        Ok(call)
+    }
+
+    /// Parses `[VARIADIC] [name =>] value`, and notes the prefixes in `call`.
+    fn argument(&mut self, call: &mut FunctionCall) -> Result<Expr> {
+        if call.is_variadic {
+            return self.syntax_here();
+        }
+        call.is_variadic = self.eat_word("VARIADIC");
+        let (pos, arrow) = (self.pos(), self.lexeme(1));
+        if arrow.is("=>") || arrow.is(":") && self.lexeme(2).is("=") {
+            let name = self.any_ident()?;
+            self.eat(Token::Colon);
+            self.next();
+            if call.names.iter().any(|it| it.value == name.value) {
+                return Err(ParseError::syntax(
+                    format!("argument name \"{}\" used more than once", name.value),
+                    pos,
+                ));
             }
-            cursor.expr()
-        });
-        list.map(FunctionArgs::List)
+            call.names.push(name);
+        } else if !call.names.is_empty() {
+            return Err(ParseError::syntax(
+                "positional argument cannot follow named argument",
+                pos,
+            ));
+        }
+        self.expr()
+    }
+
+    /// Parses the keyword of a Unicode normal form, as a string.
+    pub(super) fn normal_form(&mut self) -> Option<Expr> {
+        let (pos, is_form) = (self.pos(), self.at_any_word(&["NFC", "NFD", "NFKC", "NFKD"]));
+        is_form.then(|| Expr::Literal(Literal::String(self.next().to_ascii_uppercase()), pos))
+    }
+
+    fn normalize_arguments(&mut self) -> Result<Vec<Expr>> {
+        let mut args = vec![self.expr()?];
+        if self.eat(Token::Comma) {
+            args.push(self.normal_form().map_or_else(|| self.syntax_here(), Ok)?);
+        }
+        Ok(args)
     }
 
     /// Parses a call with a syntax of its own, if the keyword `word`, which is next, starts one.
@@ -72,13 +108,14 @@ impl Cursor<'_> {
             _ if self.peek_nth(1) != Token::LParen => return Ok(None),
             "TRIM" => return self.trim().map(Some),
             "EXTRACT" => Self::extract_arguments,
+            "NORMALIZE" => Self::normalize_arguments,
             "OVERLAY" => Self::overlay_arguments,
             "POSITION" => Self::position_arguments,
             "SUBSTRING" | "SUBSTR" => Self::substring_arguments,
             _ => return Ok(None),
         };
         let name = ObjectName::unqualified(self.any_ident()?);
-        Ok(Some(plain(name, FunctionArgs::List(self.in_parens(arguments)?))))
+        Ok(Some(FunctionCall::new(name, FunctionArgs::List(self.in_parens(arguments)?))))
     }
 
     /// Parses a function that needs no parentheses.
@@ -87,7 +124,7 @@ impl Cursor<'_> {
         if self.at(Token::LParen) {
             return self.plain_call(name);
         }
-        Ok(FunctionCall { bare: true, ..plain(name, FunctionArgs::List(Vec::new())) })
+        Ok(FunctionCall { bare: true, ..FunctionCall::new(name, FunctionArgs::List(Vec::new())) })
     }
 
     /// Appends `, expr, ...`. Every special form also takes a plain list.
@@ -127,6 +164,10 @@ impl Cursor<'_> {
 
     fn substring_arguments(&mut self) -> Result<Vec<Expr>> {
         let (pos, text) = (self.pos(), self.expr()?);
+        if let Some(pattern) = self.expr_after("SIMILAR")? {
+            self.expect_word("ESCAPE")?;
+            return Ok(vec![text, pattern, self.expr()?]);
+        }
         if let Some(length) = self.expr_after("FOR")? {
             let first = Expr::Literal(Literal::Number("1".to_owned()), pos);
             return Ok(vec![text, self.expr_after("FROM")?.unwrap_or(first), length]);
@@ -151,20 +192,16 @@ impl Cursor<'_> {
                 true => vec![cursor.expr()?, first],
                 false => cursor.further_arguments(vec![first])?,
             };
-            Ok(plain(ObjectName::unqualified(Ident { pos, ..name }), FunctionArgs::List(args)))
+            Ok(FunctionCall::new(
+                ObjectName::unqualified(Ident { pos, ..name }),
+                FunctionArgs::List(args),
+            ))
         })
     }
 }
 
-fn plain(name: ObjectName, args: FunctionArgs) -> FunctionCall {
-    FunctionCall {
-        name,
-        args,
-        distinct: false,
-        order_by: Vec::new(),
-        within_group: Vec::new(),
-        filter: None,
-        over: None,
-        bare: false,
-    }
+/// Returns the call that a special syntax stands for.
+pub(super) fn synthetic_call(name: &str, args: Vec<Expr>, pos: Pos) -> Expr {
+    let name = ObjectName::unqualified(Ident { pos, ..Ident::synthetic(name) });
+    Expr::Function(Box::new(FunctionCall::new(name, FunctionArgs::List(args))))
 }

@@ -11,6 +11,17 @@ const STACK_RED_ZONE_BYTES: usize = 256 << 10;
 /// The size of each further stack segment.
 const STACK_SEGMENT_BYTES: usize = 4 << 20;
 
+/// The reading of the few texts that mean different things to CockroachDB and PostgreSQL. A syntax
+/// tree does not depend on it, and is formatted in a way that both read alike.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Grammar {
+    /// `x'..'` is bytes, a number may be hexadecimal, and `~` binds less tightly than `||`.
+    #[default]
+    Cockroach,
+    /// `x'..'` is bits, and operators have PostgreSQL's precedence.
+    Postgres,
+}
+
 /// A cursor over one statement's tokens.
 pub(super) struct Cursor<'a> {
     source: &'a Tokens<'a>,
@@ -18,9 +29,12 @@ pub(super) struct Cursor<'a> {
     /// The index of the next token.
     at: usize,
     /// The number of nodes above the current one.
-    depth: usize,
+    pub(super) depth: usize,
     /// The height of the current node's tallest child.
     height: usize,
+    pub(super) grammar: Grammar,
+    /// The depth of the operators of a select item, which a keyword may follow as its alias.
+    pub(super) item_depth: Option<usize>,
     /// The highest placeholder number so far.
     pub(super) placeholders: u16,
     /// Whether COLLATE and NOT NULL end the expression, because they are options of a column.
@@ -39,11 +53,17 @@ impl<'a> Cursor<'a> {
             at: 0,
             depth: 0,
             height: 0,
+            grammar: Grammar::default(),
+            item_depth: None,
             placeholders: 0,
             in_column_default: false,
             as_of: None,
             into: None,
         }
+    }
+
+    pub(super) fn is_postgres(&self) -> bool {
+        self.grammar == Grammar::Postgres
     }
 
     fn located(&self, offset: usize) -> &'a Located<'a> {
@@ -70,6 +90,13 @@ impl<'a> Cursor<'a> {
         let previous = self.tokens.get(self.at.wrapping_sub(1));
         let gap = previous.map(|it| it.lexeme.end()..self.lexeme(0).start);
         gap.and_then(|gap| self.source.text.get(gap)).unwrap_or_default()
+    }
+
+    /// Whether a `)` precedes the last `count` tokens that were consumed.
+    pub(super) fn follows_parens(&self, count: usize) -> bool {
+        self.tokens
+            .get(self.at.wrapping_sub(count + 1))
+            .is_some_and(|it| it.lexeme.token == Token::RParen)
     }
 
     /// Whether any remaining token is this keyword or operator.

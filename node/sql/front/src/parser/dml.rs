@@ -115,7 +115,14 @@ impl Cursor<'_> {
         self.comma_separated(|cursor| {
             let target = match cursor.at(Token::LParen) {
                 true => AssignmentTarget::Columns(cursor.parenthesized(Self::target_column)?),
-                false => AssignmentTarget::Column(cursor.target_column()?),
+                false if cursor.peek_nth(1) == Token::LBracket => {
+                    let (column, mut subscripts) = (cursor.ident()?, Vec::new());
+                    while cursor.at(Token::LBracket) {
+                        subscripts.push(*cursor.subscript()?);
+                    }
+                    AssignmentTarget::Elements(column, subscripts)
+                }
+                false => AssignmentTarget::Column(cursor.ident()?),
             };
             cursor.expect(Token::Eq)?;
             Ok(Assignment { target, value: cursor.expr()? })
@@ -124,7 +131,7 @@ impl Cursor<'_> {
 
     fn target_column(&mut self) -> Result<Ident> {
         let column = self.ident()?;
-        self.refuse(&["["], "assignment to an element of an array")?;
+        self.refuse(&["["], "an element of an array in a list of columns")?;
         Ok(column)
     }
 

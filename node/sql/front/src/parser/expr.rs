@@ -3,6 +3,7 @@
 //! An expression ends at the first token that cannot continue it, so a caller can follow it with
 //! any keyword.
 
+use super::call::synthetic_call;
 use super::cursor::Cursor;
 use crate::ast::{BinaryOp, Expr, IsTest, LikeKind, Pos, Quantified, Quantifier, UnaryOp};
 use crate::error::{ParseError, Result};
@@ -20,11 +21,10 @@ pub(super) enum Precedence {
     Comparison,
     /// BETWEEN, IN, LIKE and SIMILAR TO.
     Predicate,
-    /// `~`, `~~`, their variants and `OPERATOR()`. PostgreSQL has them in `Other`, but programs
-    /// rely on `a ~ b || c`.
+    /// `~`, `~~`, their variants and `OPERATOR()`. PostgreSQL's grammar has them in `Other`.
     Match,
     Other,
-    /// Also the prefixes `~`, `@`, `|/` and `||/`, which PostgreSQL has in `Other`.
+    /// Also the prefixes `~`, `@`, `|/` and `||/`, which PostgreSQL's grammar has in `Other`.
     Sum,
     Product,
     Power,
@@ -68,7 +68,17 @@ impl Cursor<'_> {
     pub(super) fn operand(&mut self, outer: Precedence) -> Result<Expr> {
         self.nested(|cursor| {
             let (mut left, mut chain) = (cursor.prefixed()?, 0);
+            let mut previous = Precedence::Lowest;
             while let Some(precedence) = cursor.next_precedence().filter(|it| *it > outer) {
+                let is_chain = std::mem::replace(&mut previous, precedence) == precedence;
+                let is_open = matches!(left, Expr::Binary { .. });
+                if is_chain
+                    && is_open
+                    && precedence == Precedence::Comparison
+                    && cursor.is_postgres()
+                {
+                    return cursor.syntax_here();
+                }
                 cursor.extend_chain(&mut chain)?;
                 left = cursor.infix(left, precedence)?;
             }
@@ -82,13 +92,14 @@ impl Cursor<'_> {
 
     fn prefixed(&mut self) -> Result<Expr> {
         let pos = self.pos();
+        let prefix = if self.is_postgres() { Precedence::Other } else { Precedence::Sum };
         let (op, precedence) = match self.lexeme(0).text {
             "-" => (UnaryOp::Minus, Precedence::Sign),
             "+" => (UnaryOp::Plus, Precedence::Sign),
-            "~" => (UnaryOp::BitNot, Precedence::Sum),
-            "@" => (UnaryOp::Abs, Precedence::Sum),
-            "|/" => (UnaryOp::SquareRoot, Precedence::Sum),
-            "||/" => (UnaryOp::CubeRoot, Precedence::Sum),
+            "~" => (UnaryOp::BitNot, prefix),
+            "@" => (UnaryOp::Abs, prefix),
+            "|/" => (UnaryOp::SquareRoot, prefix),
+            "||/" => (UnaryOp::CubeRoot, prefix),
             op @ ("!!" | "#" | "@@" | "?-" | "?|") => {
                 return Err(ParseError::unsupported(format!("operator {op}"), pos));
             }
@@ -110,10 +121,11 @@ impl Cursor<'_> {
     /// Returns the precedence of the infix or postfix operator that is next, if any.
     fn next_precedence(&self) -> Option<Precedence> {
         let (next, after) = (self.lexeme(0), self.lexeme(1));
+        let matching = if self.is_postgres() { Precedence::Other } else { Precedence::Match };
         if next.is_operator() {
             return Some(match next.text {
                 "=" | "==" | "<>" | "!=" | "<" | "<=" | ">" | ">=" => Precedence::Comparison,
-                "~" | "~*" | "!~" | "!~*" | "~~" | "~~*" | "!~~" | "!~~*" => Precedence::Match,
+                "~" | "~*" | "!~" | "!~*" | "~~" | "~~*" | "!~~" | "!~~*" => matching,
                 "+" | "-" => Precedence::Sum,
                 "*" | "/" | "%" => Precedence::Product,
                 "^" => Precedence::Power,
@@ -124,13 +136,19 @@ impl Cursor<'_> {
         if next.token == Token::Cast {
             return Some(Precedence::Cast);
         }
+        let ends_item =
+            matches!(after.token, Token::End | Token::Comma | Token::RParen) || after.is("FROM");
         Some(match self.peek_word()?.as_str() {
+            "ISNULL" | "NOTNULL" => Precedence::Is,
+            // Without an operand, the keyword is an alias.
+            _ if ends_item && self.item_depth.is_some_and(|it| it <= self.depth) => return None,
+            "SIMILAR" if !after.is("TO") => return None,
             "OR" => Precedence::Or,
             "AND" => Precedence::And,
-            "IS" | "ISNULL" | "NOTNULL" => Precedence::Is,
+            "IS" => Precedence::Is,
             "NOT" if after.is("NULL") && !self.in_column_default => Precedence::Is,
             "NOT" if after.is_any(&PREDICATES) => Precedence::Predicate,
-            "OPERATOR" if after.token == Token::LParen => Precedence::Match,
+            "OPERATOR" if after.token == Token::LParen => matching,
             "AT" if self.at_words(&["AT", "TIME", "ZONE"]) => Precedence::TimeZone,
             "COLLATE" if !self.in_column_default => Precedence::Collate,
             word if word == "OVERLAPS" || PREDICATES.contains(&word) => Precedence::Predicate,
@@ -210,7 +228,8 @@ impl Cursor<'_> {
             return self.syntax_here();
         }
         let spelling = self.next();
-        Ok(BinaryOp::named(spelling).unwrap_or_else(|| BinaryOp::Other(spelling.to_owned())))
+        let named = BinaryOp::named(spelling).filter(|_| spelling != "==" || !self.is_postgres());
+        Ok(named.unwrap_or_else(|| BinaryOp::Other(spelling.to_owned())))
     }
 
     fn at_quantifier(&self) -> bool {
@@ -250,7 +269,15 @@ impl Cursor<'_> {
                 return Ok(Expr::IsDistinctFrom { left: expr, right, negated, pos });
             }
             Some("NORMALIZED" | "NFC" | "NFD" | "NFKC" | "NFKD") => {
-                return Err(ParseError::unsupported("IS NORMALIZED", self.pos()));
+                let (pos, args) =
+                    (expr.pos(), [*expr].into_iter().chain(self.normal_form()).collect());
+                self.expect_word("NORMALIZED")?;
+                let test = synthetic_call("is_normalized", args, pos);
+                return Ok(if negated {
+                    Expr::Unary { op: UnaryOp::Not, expr: Box::new(test), pos }
+                } else {
+                    test
+                });
             }
             Some(test @ ("JSON" | "DOCUMENT")) => {
                 return Err(ParseError::unsupported(format!("IS {test}"), self.pos()));
@@ -261,12 +288,27 @@ impl Cursor<'_> {
         Ok(Expr::Is { expr, test, negated })
     }
 
+    /// Parses `OVERLAPS (start, end)` after the first period.
+    fn overlaps(&mut self, first: Expr) -> Result<Expr> {
+        let pos = self.pos();
+        self.next();
+        match (first, self.primary()?) {
+            (Expr::Row(first, _), Expr::Row(second, _))
+                if first.len() == 2 && second.len() == 2 =>
+            {
+                Ok(synthetic_call("overlaps", [first, second].concat(), pos))
+            }
+            _ => Err(ParseError::syntax("each side of OVERLAPS needs a pair of values", pos)),
+        }
+    }
+
     /// Parses `[NOT] IN`, `BETWEEN`, `LIKE`, `ILIKE` or `SIMILAR TO`, with its operands.
     fn predicate(&mut self, expr: Box<Expr>) -> Result<Expr> {
         const OWN: Precedence = Precedence::Predicate;
         let (pos, negated) = (expr.pos(), self.eat_word("NOT"));
-        self.refuse(&["OVERLAPS"], "OVERLAPS")?;
-        self.refuse(&["BETWEEN", "SYMMETRIC"], "BETWEEN SYMMETRIC")?;
+        if self.at_word("OVERLAPS") {
+            return self.overlaps(*expr);
+        }
         if self.eat_word("IN") {
             return Ok(match self.at_nested_subquery() {
                 true => Expr::InSubquery { expr, query: self.subquery()?, negated, pos },
@@ -274,10 +316,17 @@ impl Cursor<'_> {
             });
         }
         if self.eat_word("BETWEEN") {
-            self.eat_word("ASYMMETRIC");
+            let symmetric = !self.eat_word("ASYMMETRIC") && self.eat_word("SYMMETRIC");
             let low = self.boxed_operand(Precedence::Not)?;
             self.expect_word("AND")?;
-            return Ok(Expr::Between { expr, low, high: self.boxed_operand(OWN)?, negated, pos });
+            return Ok(Expr::Between {
+                expr,
+                low,
+                high: self.boxed_operand(OWN)?,
+                symmetric,
+                negated,
+                pos,
+            });
         }
         let Some((kind, symbol)) = self.eat_choice(&[
             (&["LIKE"], (LikeKind::Like, Some("~~"))),

@@ -160,8 +160,11 @@ impl Cursor<'_> {
 
     fn table_function(&mut self, call: FunctionCall, lateral: bool) -> Result<TableExpr> {
         let ordinality = self.with_ordinality();
-        self.refuse(&["AS", "("], "column definitions of table functions")?;
-        let mut alias = self.alias_name()?.map(|name| TableAlias { name, columns: Vec::new() });
+        let name = match self.at_words(&["AS", "("]) {
+            true => self.eat_word("AS").then(|| call.name.last().clone()),
+            false => self.alias_name()?,
+        };
+        let mut alias = name.map(|name| TableAlias { name, columns: Vec::new() });
         let mut column_types = Vec::new();
         if let Some(alias) = alias.as_mut().filter(|_| self.at(Token::LParen)) {
             alias.columns = self.parenthesized(|cursor| {

@@ -23,6 +23,7 @@ impl Cursor<'_> {
             Token::Placeholder => return Ok(Expr::Placeholder(self.placeholder()?, pos)),
             Token::Number => Literal::Number(self.number()?),
             Token::String => Literal::String(self.string()?),
+            Token::BinaryString if self.is_postgres() => bit_string(self.next(), pos)?,
             Token::BinaryString => binary_string(self.next(), pos)?,
             _ if self.eat_word("NULL") => Literal::Null,
             _ if self.eat_word("TRUE") => Literal::Bool(true),
@@ -66,6 +67,11 @@ impl Cursor<'_> {
         }
         let (pos, text) = (self.pos(), self.next());
         let invalid = |what| ParseError::syntax(format!("{what} at or near \"{text}\""), pos);
+        let has_junk =
+            text.contains(['_', 'x']) || self.lexeme(0).is_bare_word() && self.gap().is_empty();
+        if has_junk && self.is_postgres() {
+            return Err(invalid("trailing junk after numeric literal"));
+        }
         let number = text.replace('_', "");
         if let Some(digits) = number.strip_prefix("0x") {
             let value = u128::from_str_radix(digits, 16);
@@ -132,13 +138,7 @@ fn binary_string(token: &str, pos: Pos) -> Result<Literal> {
     let text = body(token);
     match token.as_bytes().first() {
         Some(b'b') => unescape(text, pos).map(Literal::Bytes),
-        Some(b'B') => match text.chars().find(|digit| !matches!(digit, '0' | '1')) {
-            None => Ok(Literal::BitString(text.to_owned())),
-            Some(digit) => {
-                let message = format!("\"{digit}\" is not a valid binary digit");
-                Err(ParseError::new(ParseErrorKind::InvalidText, message, pos))
-            }
-        },
+        Some(b'B') => bit_string(token, pos),
         _ => {
             let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
             let bytes: Option<_> = (0..text.len()).step_by(2).map(byte).collect();
@@ -147,4 +147,16 @@ fn binary_string(token: &str, pos: Pos) -> Result<Literal> {
             bytes.map(Literal::Bytes).ok_or_else(|| ParseError::syntax(message, pos))
         }
     }
+}
+
+/// Reads `B'..'` or `X'..'` as bits.
+fn bit_string(token: &str, pos: Pos) -> Result<Literal> {
+    let (width, name) =
+        if token.starts_with(['x', 'X']) { (4, "hexadecimal") } else { (1, "binary") };
+    let bits = |digit: char| {
+        let message = || format!("\"{digit}\" is not a valid {name} digit");
+        let value = digit.to_digit(1 << width).map(|it| format!("{it:0width$b}"));
+        value.ok_or_else(|| ParseError::new(ParseErrorKind::InvalidText, message(), pos))
+    };
+    body(token).chars().map(bits).collect::<Result<_>>().map(Literal::BitString)
 }

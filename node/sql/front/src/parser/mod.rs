@@ -46,6 +46,7 @@ mod window;
 mod zone;
 
 use cursor::Cursor;
+pub use cursor::Grammar;
 use tokens::{Located, Tokens};
 
 use crate::ast::{
@@ -67,8 +68,13 @@ pub struct Parsed {
     pub placeholders: u16,
 }
 
-/// Parses a whole submitted string into its statements.
+/// Parses a text in CockroachDB's grammar, as every formatted statement is.
 pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
+    parse_in(sql, Grammar::Cockroach)
+}
+
+/// Parses a whole submitted string into its statements.
+pub fn parse_in(sql: &str, grammar: Grammar) -> Result<Vec<Parsed>> {
     if let Some(at) = sql.find('\0') {
         let pos = crate::ast::Pos(u32::try_from(at).unwrap_or(0) + 1);
         return Err(ParseError::new(
@@ -78,7 +84,7 @@ pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
         ));
     }
     let parsed = Tokens::of(sql)
-        .and_then(|source| source.statements().map(|it| parse_one(&source, it)).collect());
+        .and_then(|source| source.statements().map(|it| parse_one(&source, it, grammar)).collect());
     parsed.map_err(|error| password::without_password(sql, error))
 }
 
@@ -94,8 +100,9 @@ pub fn parse_expression(sql: &str) -> Result<Expr> {
     finish(&mut cursor).map(|()| expr)
 }
 
-fn parse_one(source: &Tokens<'_>, tokens: &[Located<'_>]) -> Result<Parsed> {
+fn parse_one(source: &Tokens<'_>, tokens: &[Located<'_>], grammar: Grammar) -> Result<Parsed> {
     let mut cursor = Cursor::new(source, tokens);
+    cursor.grammar = grammar;
     let parsed = parse_statement(&mut cursor)
         .and_then(|statement| table_source::select_into(&mut cursor, statement))
         .and_then(|statement| finish(&mut cursor).map(|()| statement));

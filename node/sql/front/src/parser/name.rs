@@ -48,6 +48,7 @@ impl Cursor<'_> {
         let text = self.next();
         Ok(match text.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
             Some(quoted) => quoted.replace("\"\"", "\""),
+            None if self.is_postgres() => text.to_ascii_lowercase(),
             None => text.to_lowercase(),
         })
     }

@@ -86,7 +86,7 @@ impl Cursor<'_> {
     }
 
     /// Parses `[index]` or `[from:to]`.
-    fn subscript(&mut self) -> Result<Box<Subscript>> {
+    pub(super) fn subscript(&mut self) -> Result<Box<Subscript>> {
         self.expect(Token::LBracket)?;
         let from = (!self.at(Token::Colon)).then(|| self.expr()).transpose()?;
         let subscript = match (from, self.eat(Token::Colon)) {

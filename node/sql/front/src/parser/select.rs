@@ -89,8 +89,10 @@ impl Cursor<'_> {
         if self.eat_wildcard() {
             return Ok(SelectItem::Wildcard(pos));
         }
-        let expr = self.expr()?;
-        let mut alias = None;
+        let outer = self.item_depth.replace(self.depth + 1);
+        let expr = self.expr();
+        self.item_depth = outer;
+        let (expr, mut alias) = (expr?, None);
         if self.at(Token::Word) && !self.at_clause() {
             self.eat_word("AS");
             alias = Some(self.any_ident()?);

@@ -54,6 +54,11 @@ impl Cursor<'_> {
 
     /// Completes a typed literal. The fields of an interval follow its value.
     fn literal_of(&mut self, mut ty: TypeName, value: Expr) -> Result<Expr> {
+        // PostgreSQL gives the length 1 only to the type of a cast.
+        let is_sized = matches!(ty.name.last().as_str(), "bpchar" | "bit") && self.is_postgres();
+        if is_sized && !self.follows_parens(1) {
+            ty.modifiers = TypeModifiers::None;
+        }
         if ty.name.last().value == "interval" && ty.modifiers == TypeModifiers::None {
             ty.modifiers = match self.interval_fields(true)? {
                 // The second is the smallest field, so it restricts nothing.

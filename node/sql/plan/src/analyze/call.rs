@@ -1,20 +1,21 @@
-//! Analysis of function calls: scalar functions, aggregates and set-returning functions.
+//! Analysis of function calls, and of the special forms that look like them.
 
 use crdb_sql_catalog::extension::AvailableExtension;
-use crdb_sql_expr::func::agg::AggKind;
-use crdb_sql_expr::func::{agg, resolve};
-use crdb_sql_expr::{FuncRef, srf_not_allowed};
+use crdb_sql_expr::func::overload::NoOverload;
+use crdb_sql_expr::func::syntax::SPREAD;
+use crdb_sql_expr::func::{
+    Builtin, Call, Origin, Resolved, Ret, Source, agg, call_error, op, procs, resolve,
+    superseded_by,
+};
+use crdb_sql_expr::{Binding, FuncRef, SrfKind, srf_not_allowed};
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
-use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::raw::{
-    Aggregate, Raw, SharedOperands, Typed, Unplanned, has_aggregate, has_srf, must_run_once,
-    needs_apply,
-};
+use super::raw::{Raw, SharedOperands, Typed, Unplanned, has_aggregate, has_srf};
 use super::scope::{Clause, Scope};
-use super::types::common_type;
+use super::types::{check_ordered, common_type};
 use crate::physical::{AdvisoryMode, BlockingFn, LockWait, SizedPart, WindowFunction};
 
 /// Returns a function's lower-case name, without a `pg_catalog.` prefix.
@@ -42,13 +43,11 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         let name = function_name(&call.name);
         let pos = call.name.pos();
-        if call.over.is_some() || WindowFunction::named(&name).is_some() {
+        let is_ordered_set = !call.within_group.is_empty();
+        if call.over.is_some() || WindowFunction::named(&name).is_some() && !is_ordered_set {
             return self.window_call(scope, call, &name, clause).map_err(|e| at(e, pos));
         }
-        if !call.within_group.is_empty() {
-            return Err(SqlError::unsupported("WITHIN GROUP").with_position(pos.0));
-        }
-        if agg::is_aggregate(&name) || name == "grouping" {
+        if agg::is_aggregate(&name) || name == "grouping" || is_ordered_set {
             return self.aggregate(scope, call, &name, clause).map_err(|e| at(e, pos));
         }
         if call.distinct || !call.order_by.is_empty() || call.filter.is_some() {
@@ -66,7 +65,7 @@ impl Analyzer<'_> {
             .with_position(pos.0));
         };
         let args = self.exprs(scope, args, clause)?;
-        let result = self.resolve_call(&name, args).map_err(|e| at(e, pos))?;
+        let result = self.resolve_call(call, args, None).map_err(|e| at(e, pos))?;
         if has_srf(&result.expr) {
             self.check_srf_allowed(clause).map_err(|e| at(e, pos))?;
         }
@@ -117,9 +116,15 @@ impl Analyzer<'_> {
                 let otherwise = Box::new(shown);
                 return Ok(Typed::new(Raw::Case { branches, otherwise }, SqlType::Regtype));
             }
+            "greatest" | "least" => {
+                args.iter().try_for_each(|it| check_ordered(it.ty(), "ordering"))?
+            }
             _ => {}
         }
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
+        if self.has_postgres_overloads() && matches!(name, "greatest" | "least") {
+            common_type(&name.to_uppercase(), &types, self.semantics())?;
+        }
         if let Some((function, takes, result)) = blocking_function(name, args.len()) {
             self.volatile = true;
             self.effects += 1;
@@ -142,21 +147,68 @@ impl Analyzer<'_> {
             }
             return Ok(Typed::new(Raw::Unplanned(Unplanned::Call(function), args), result));
         }
-        let resolved = match resolve(name, &types) {
+        let resolved = match resolve(self.plain_call(name, &types)) {
             Err(error) if error.code == SqlState::UNDEFINED_FUNCTION => {
                 let cast = self.cast_by_name(name, args).ok_or(error)??;
                 return self.gate("the name of a type as a function").map(|()| cast);
             }
             resolved => resolved?,
         };
-        self.volatile |= resolved.entry.volatile;
-        self.effects += usize::from(resolved.entry.has_effects);
-        let args = args
-            .into_iter()
-            .zip(&resolved.args)
-            .map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment))
-            .collect::<Result<_>>()?;
-        Ok(Typed::new(Raw::Call(FuncRef(resolved.entry), args), resolved.result))
+        self.bind_call(resolved, args, (false, None))
+    }
+
+    /// Describes a call whose arguments are given by position.
+    pub(super) fn plain_call<'c>(&self, name: &'c str, types: &'c [SqlType]) -> Call<'c> {
+        let (dialect, keeps_released_results) = (self.dialect, self.keeps_released_results);
+        Call { name, types, names: &[], is_variadic: false, dialect, keeps_released_results }
+    }
+
+    /// Builds the call of an overload. `defined` are the columns that the query defines for it.
+    pub(super) fn bind_call(
+        &mut self,
+        resolved: Resolved,
+        args: Vec<Typed>,
+        (is_variadic, defined): (bool, Option<Fields>),
+    ) -> Result<Typed> {
+        let Resolved { mut entry, result, .. } = resolved;
+        if entry.origin == Origin::Added && !self.has_postgres_overloads() {
+            self.gate(entry.name)?;
+        }
+        self.volatile |= entry.volatile;
+        self.effects += usize::from(entry.has_effects);
+        let (mut args, mut operands) = (Vec::from_iter(args.into_iter().map(Some)), Vec::new());
+        for (source, ty) in &resolved.args {
+            let arg = match *source {
+                Source::Given(at) => args.get_mut(at).and_then(Option::take),
+                Source::Default(text) => {
+                    Some(Typed::new(Raw::Const(Datum::text(text)), SqlType::Unknown))
+                }
+            };
+            let arg = arg.ok_or_else(|| SqlError::internal("an argument is used twice"))?;
+            operands.push(self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment)?);
+        }
+        if entry.name == "regexp_replace"
+            && !self.has_postgres_overloads()
+            && replaces_alike(&operands)
+        {
+            entry = superseded_by(entry).unwrap_or(entry);
+        }
+        let fields = result_fields(entry, defined)?;
+        let spec = fields.as_ref().map_or(TypeSpec::plain(result), |it| self.record_type(it));
+        let types = resolved.args.iter().map(|(_, ty)| *ty).collect();
+        let binding = Binding { args: types, result, fields, semantics: self.semantics() };
+        let call = if is_variadic && entry.variadic {
+            operands.insert(0, Raw::Const(Datum::Oid(procs::oid_of_overload(entry))));
+            Raw::Call(FuncRef::bound(&SPREAD, binding), operands)
+        } else {
+            Raw::Call(FuncRef::bound(entry, binding), operands)
+        };
+        let expr = if entry.returns_set {
+            Raw::Unplanned(Unplanned::Set(SrfKind::Unnest), vec![call])
+        } else {
+            call
+        };
+        Ok(Typed { expr, spec })
     }
 
     /// Resolves `crdb_internal.execute(statement, parameter, ...)`.
@@ -181,6 +233,7 @@ impl Analyzer<'_> {
     /// Reads `date(x)` as `x::date`. Returns `None` if there is no such cast.
     fn cast_by_name(&mut self, name: &str, mut args: Vec<Typed>) -> Option<Result<Typed>> {
         let ty = SqlType::from_name(name).filter(|ty| ty.pg_name() == name && args.len() == 1)?;
+        let ty = if self.dialect.rules().has_json_type { ty } else { ty.json_as_jsonb() };
         match self.coerce(args.pop()?, TypeSpec::plain(ty), CastContext::Explicit) {
             Err(error) if error.code == SqlState::CANNOT_COERCE => None,
             cast => Some(cast.map(|expr| Typed::new(expr, ty))),
@@ -205,7 +258,7 @@ impl Analyzer<'_> {
             return Err(srf_not_allowed("COALESCE"));
         }
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
-        let ty = common_type("COALESCE", &types)?;
+        let ty = common_type("COALESCE", &types, self.semantics())?;
         let args = args.into_iter().map(|a| self.coerce_implicit(a, ty)).collect::<Result<_>>()?;
         Ok(Typed::new(Raw::Coalesce(args), ty))
     }
@@ -218,7 +271,11 @@ impl Analyzer<'_> {
         // As in PostgreSQL, a `varchar` that is compared as text returns text.
         let ty = match (l.ty(), r.ty()) {
             (SqlType::Varchar, SqlType::Bpchar) => SqlType::Varchar,
+            (SqlType::Unknown, ty) if ty != SqlType::Unknown && self.has_postgres_overloads() => ty,
             (SqlType::Varchar | SqlType::Unknown, _) => SqlType::Text,
+            (ty, other) if ty.is_int() && !other.is_int() && self.has_postgres_overloads() => {
+                op::comparison_type(ty, other).unwrap_or(ty)
+            }
             (ty, _) => ty,
         };
         let l = shared.add(l);
@@ -233,103 +290,11 @@ impl Analyzer<'_> {
         let Ok([condition, then, otherwise]) = <[Typed; 3]>::try_from(args) else {
             return Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, "if takes three arguments"));
         };
-        let ty = common_type("IF", &[then.ty(), otherwise.ty()])?;
+        let ty = common_type("IF", &[then.ty(), otherwise.ty()], self.semantics())?;
         let condition = self.coerce_implicit(condition, SqlType::Bool)?;
         let then = self.coerce_implicit(then, ty)?;
         let otherwise = Box::new(self.coerce_implicit(otherwise, ty)?);
         Ok(Typed::new(Raw::Case { branches: vec![(condition, then)], otherwise }, ty))
-    }
-
-    fn aggregate(
-        &mut self,
-        scope: &mut Scope,
-        call: &ast::FunctionCall,
-        name: &str,
-        clause: Clause,
-    ) -> Result<Typed> {
-        if self.in_aggregate {
-            return Err(SqlError::new(
-                SqlState::GROUPING_ERROR,
-                "aggregate function calls cannot be nested",
-            ));
-        }
-        self.in_aggregate = true;
-        let result = self.aggregate_inner(scope, call, name, clause);
-        self.in_aggregate = false;
-        let mut result = result?;
-        // An aggregate belongs to the innermost query whose columns it reads.
-        let level = innermost_level(&result.expr);
-        let owner = self.outer_queries.len().saturating_sub(level);
-        let Some(frame) = self.outer_queries.get_mut(owner) else {
-            return check_aggregates(clause, name).map(|()| result);
-        };
-        check_aggregates(frame.clause, name)?;
-        if needs_apply(&result.expr) {
-            return Err(SqlError::unsupported(
-                "a correlated subquery in an aggregate of an enclosing query",
-            ));
-        }
-        let column = self.ids.add();
-        let call = std::mem::replace(&mut result.expr, Raw::Outer { level, column });
-        frame.scope.aggregates.push((column, rebase_to_outer(call, level)?));
-        Ok(result)
-    }
-
-    fn aggregate_inner(
-        &mut self,
-        scope: &mut Scope,
-        call: &ast::FunctionCall,
-        name: &str,
-        clause: Clause,
-    ) -> Result<Typed> {
-        let filter = match &call.filter {
-            Some(filter) => Some(self.condition(scope, filter, clause, "FILTER")?),
-            None => None,
-        };
-        let ast::FunctionArgs::List(args) = &call.args else {
-            if name != "count" {
-                return Err(undefined(name, &[]));
-            }
-            let count = Aggregate::new(AggKind::CountRows, SqlType::Int8, SqlType::Int8);
-            return Ok(aggregate_call(count, Vec::new(), filter));
-        };
-        let args = self.exprs(scope, args, clause)?;
-        if name == "grouping" {
-            return grouping_call(call, args);
-        }
-        let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
-        let (kind, takes, result) =
-            agg::resolve(name, &types).ok_or_else(|| undefined(name, &types))?;
-        let arg_type = takes.first().copied().unwrap_or(SqlType::Unknown);
-        let given: Vec<Raw> = args.iter().map(|arg| arg.expr.clone()).collect();
-        let mut args = args
-            .into_iter()
-            .zip(&takes)
-            .map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment))
-            .collect::<Result<Vec<Raw>>>()?;
-        let mut aggregate =
-            Aggregate { distinct: call.distinct, ..Aggregate::new(kind, arg_type, result) };
-        for key in &call.order_by {
-            let typed = self.expr(scope, &key.expr, clause)?;
-            if call.distinct && !given.contains(&typed.expr) && !args.contains(&typed.expr) {
-                return Err(SqlError::new(
-                    SqlState::INVALID_COLUMN_REFERENCE,
-                    "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list",
-                )
-                .with_position(key.expr.pos().0));
-            }
-            args.push(typed.expr);
-            aggregate.order.push((key.descending, self.nulls_first(key)));
-        }
-        // Correlated subqueries run before the aggregation, so they need the filter as a guard.
-        if let Some(filter) = filter.as_ref().filter(|it| !must_run_once(it)) {
-            for arg in args.iter_mut().filter(|it| needs_apply(it)) {
-                let value = std::mem::replace(arg, Raw::Const(Datum::Null));
-                let branches = vec![(self.copy_of(filter)?, value)];
-                *arg = Raw::Case { branches, otherwise: Box::new(Raw::Const(Datum::Null)) };
-            }
-        }
-        Ok(aggregate_call(aggregate, args, filter))
     }
 }
 
@@ -343,69 +308,50 @@ fn at(error: SqlError, pos: ast::Pos) -> SqlError {
 }
 
 pub(super) fn undefined(name: &str, types: &[SqlType]) -> SqlError {
-    let shown: Vec<String> = types.iter().map(|t| t.format_name()).collect();
-    SqlError::new(
-        SqlState::UNDEFINED_FUNCTION,
-        format!("function {name}({}) does not exist", shown.join(", ")),
-    )
-    .with_hint(
-        "No function matches the given name and argument types. You might need to add explicit type \
-         casts.",
-    )
+    call_error(NoOverload::Undefined, name, types)
 }
 
-fn aggregate_call(aggregate: Aggregate, mut operands: Vec<Raw>, filter: Option<Raw>) -> Typed {
-    let result = aggregate.result;
-    let aggregate = Box::new(Aggregate { filtered: filter.is_some(), ..aggregate });
-    operands.extend(filter);
-    Typed::new(Raw::Unplanned(Unplanned::Aggregate(aggregate), operands), result)
-}
-
-/// Builds `GROUPING(args)`, whose result has a bit for each argument.
-fn grouping_call(call: &ast::FunctionCall, args: Vec<Typed>) -> Result<Typed> {
-    if args.is_empty() || call.distinct || call.filter.is_some() || !call.order_by.is_empty() {
-        return Err(SqlError::syntax("GROUPING takes a list of expressions"));
-    }
-    if args.len() >= i32::BITS as usize {
-        let message = format!("GROUPING must have fewer than {} arguments", i32::BITS);
-        return Err(SqlError::new(SqlState::TOO_MANY_ARGUMENTS, message));
-    }
-    let operands = args.into_iter().map(|arg| arg.expr).collect();
-    Ok(Typed::new(Raw::Unplanned(Unplanned::Grouping, operands), SqlType::Int4))
-}
-
-fn check_aggregates(clause: Clause, name: &str) -> Result<()> {
-    let Clause::Plain(clause) = clause else { return Ok(()) };
-    let what = if name == "grouping" { "grouping operations" } else { "aggregate functions" };
-    Err(SqlError::new(SqlState::GROUPING_ERROR, format!("{what} are not allowed in {clause}")))
-}
-
-/// Returns the nesting level of the innermost column that an expression reads. That is 0 for the
-/// current query, and also if it reads no column.
-fn innermost_level(e: &Raw) -> usize {
-    let mut levels = Vec::new();
-    let reads_own = e.any(&mut |part| match part {
-        Raw::Outer { level, .. } => {
-            levels.push(*level);
-            false
+/// Whether the two overloads of `regexp_replace` agree for these operands. They differ only in an
+/// empty match after another, and a stored index may call the older one.
+fn replaces_alike(operands: &[Raw]) -> bool {
+    let text = |at: usize| {
+        if let Some(Raw::Const(Datum::Text(text))) = operands.get(at) {
+            Some(&**text)
+        } else {
+            None
         }
-        Raw::Unplanned(Unplanned::Subquery(sub), _) => !sub.outer_columns.is_empty(),
-        part => matches!(part, Raw::Column(_)),
-    });
-    levels.into_iter().min().filter(|_| !reads_own).unwrap_or(0)
+    };
+    let may_be_empty = |it: &str| {
+        it.is_empty()
+            || it.contains(['*', '?', '{', '|', '^', '$', '('])
+            || it.contains("[[:")
+            || it
+                .split('\\')
+                .skip(1)
+                .any(|it| it.starts_with(['A', 'Z', 'z', 'b', 'B', 'm', 'M', 'y', 'Y']))
+    };
+    text(2) == Some("")
+        || text(3).is_some_and(|it| !it.contains('g'))
+        || text(1).is_some_and(|it| !may_be_empty(it)) && text(3) == Some("g")
 }
 
-/// Rewrites an expression's column references for the query `levels` further out.
-fn rebase_to_outer(mut e: Raw, levels: usize) -> Result<Raw> {
-    e.rewrite(&mut |part| {
-        match part {
-            Raw::Outer { level, column } if *level == levels => *part = Raw::Column(*column),
-            Raw::Outer { level, .. } => *level -= levels,
-            _ => {}
-        }
-        Ok(())
-    })?;
-    Ok(e)
+/// Returns the fields of a function's result, if that is a record.
+fn result_fields(entry: &Builtin, defined: Option<Fields>) -> Result<Option<Fields>> {
+    match (entry.ret == Ret::T(SqlType::Record), entry.columns, defined) {
+        (false, _, None) => Ok(None),
+        (true, [], Some(defined)) => Ok(Some(defined)),
+        (true, [], None) => Err(SqlError::syntax(
+            "a column definition list is required for functions returning \"record\"",
+        )),
+        (true, own, None) => Ok(Some(
+            own.iter().map(|(name, ty)| ((*name).to_owned(), TypeSpec::plain(*ty))).collect(),
+        )),
+        _ => Err(needless_definitions_error()),
+    }
+}
+
+pub(super) fn needless_definitions_error() -> SqlError {
+    SqlError::syntax("a column definition list is only allowed for functions returning \"record\"")
 }
 
 /// Looks up a blocking function. Returns it with its argument types and result type.

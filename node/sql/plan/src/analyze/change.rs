@@ -82,8 +82,9 @@ impl Analyzer<'_> {
     ) -> Result<()> {
         for key in order_by {
             let typed = self.expr(&mut rows.scope, &key.expr, Clause::Plain("ORDER BY"))?;
-            let expr = self.lower_uncorrelated(typed.expr, "ORDER BY")?;
-            rows.keys.push(self.sort_key(key, expr));
+            let order = self.key_order(key, typed.ty())?;
+            rows.keys
+                .push(SortKey { expr: self.lower_uncorrelated(typed.expr, "ORDER BY")?, order });
         }
         rows.limit = self.limit(limit, None)?;
         Ok(())

@@ -3,7 +3,7 @@
 use crdb_sql_catalog::columns::ROW_ID_DEFAULT;
 use crdb_sql_catalog::{
     CatalogData, ColumnDesc, IdentityKind, NewTable, SequenceDesc, SequenceOwner, TableDesc,
-    TableName, duplicate_relation,
+    TableName, dialect_mark, duplicate_relation,
 };
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
@@ -13,9 +13,10 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 use super::Analyzer;
 use super::call::stored_execute_error;
 use super::context::AnalysisContext;
+use super::dialect::with_mark;
 use super::enums::{column_type, with_qualified_types};
 use super::names::generated_name;
-use super::raw::Unplanned;
+use super::raw::{Raw, Unplanned};
 use super::scope::{Clause, Scope};
 use super::sequence::new_sequence;
 
@@ -163,7 +164,7 @@ pub(super) fn new_column(
         || def.nullable == Some(false);
     let generated =
         def.generated.as_ref().map(|e| with_qualified_types(info, snapshot, database, e));
-    let generated = generated.transpose()?.map(|e| e.to_string());
+    let generated = generated.transpose()?.map(|e| with_mark(info, e).to_string());
     Ok(ColumnDesc { nullable: !not_null, hidden: def.hidden, generated, ..column })
 }
 
@@ -187,7 +188,16 @@ pub(super) fn set_default(
 ) -> Result<()> {
     (column.default, column.sequences) = (None, Vec::new());
     let Some(e) = default else { return Ok(()) };
-    column.sequences = check_default(info, snapshot, e, column)?;
+    let mark = dialect_mark::split(&with_mark(info, e.clone()))
+        .0
+        .filter(|it| it.rules().has_postgres_overloads);
+    let marked = dialect_mark::marked(dialect_mark::split(e).1.clone(), mark);
+    let value;
+    (value, column.sequences) = check_default(info, snapshot, &marked, column)?;
+    // Most defaults mean the same in all dialects, and some are recognized by their text.
+    let is_alike =
+        mark.is_none() || check_default(info, snapshot, e, column).is_ok_and(|it| it.0 == value);
+    let e = if is_alike && dialect_mark::split(e).0.is_none() { e } else { &marked };
     let mut sequences = column.sequences.iter().filter_map(|id| snapshot.sequence_by_id(*id));
     if sequences.any(|it| it.database != database) {
         return Err(SqlError::unsupported("a default that uses a sequence of another database")
@@ -215,19 +225,19 @@ pub(super) fn default_mismatch_error(
 }
 
 /// Rejects a DEFAULT expression that reads columns, has a subquery or has the wrong type. Returns
-/// the ids of the sequences that it uses.
+/// its value, and the ids of the sequences that it uses.
 fn check_default(
     info: AnalysisContext<'_>,
     snapshot: &CatalogData,
     e: &ast::Expr,
     column: &ColumnDesc,
-) -> Result<Vec<u64>> {
+) -> Result<(Raw, Vec<u64>)> {
     let mut analyzer = Analyzer::new(info, snapshot, Vec::new());
     analyzer.is_new_definition = true;
     analyzer.gate_syntax(|visitor| e.clone().visit(visitor))?;
-    let typed = analyzer
-        .expr(&mut Scope::default(), e, Clause::Plain("DEFAULT expressions"))
-        .map_err(|error| match error.code {
+    let expr = analyzer.as_stored(e, |analyzer, e| {
+        let typed = analyzer.expr(&mut Scope::default(), e, Clause::Plain("DEFAULT expressions"));
+        let typed = typed.map_err(|error| match error.code {
             SqlState::UNDEFINED_COLUMN => SqlError::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 "cannot use column reference in DEFAULT expression",
@@ -235,9 +245,10 @@ fn check_default(
             .with_position(e.pos().0),
             _ => error,
         })?;
-    let found = typed.ty();
-    let expr = analyzer.coerce(typed, column.spec, CastContext::Assignment);
-    let expr = expr.map_err(|error| default_mismatch_error(error, column, found))?;
+        let found = typed.ty();
+        let expr = analyzer.coerce(typed, column.spec, CastContext::Assignment);
+        expr.map_err(|error| default_mismatch_error(error, column, found))
+    })?;
     if expr.has(|part| !matches!(part, Unplanned::Call(_))) {
         return Err(SqlError::new(
             SqlState::FEATURE_NOT_SUPPORTED,
@@ -249,5 +260,5 @@ fn check_default(
         return Err(stored_execute_error());
     }
     let used = analyzer.uses.iter().map(|it| it.table);
-    Ok(used.filter(|id| analyzer.snapshot.sequence_by_id(*id).is_some()).collect())
+    Ok((expr, used.filter(|id| analyzer.snapshot.sequence_by_id(*id).is_some()).collect()))
 }

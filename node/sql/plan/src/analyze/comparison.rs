@@ -1,7 +1,7 @@
 //! Analysis of comparisons: of values, of rows, and with lists.
 
 use crdb_sql_expr::CmpOp;
-use crdb_sql_expr::func::op;
+use crdb_sql_expr::func::{BinaryFn, op};
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
@@ -47,7 +47,7 @@ impl Analyzer<'_> {
             }
         }
         let (l, r) = (self.coerce_to_char(l, rt)?, self.coerce_to_char(r, lt)?);
-        let ty = op::comparison_type(lt, rt).ok_or_else(|| no_operator(name, lt, rt, pos))?;
+        let ty = self.comparison_type(lt, rt).ok_or_else(|| no_operator(name, lt, rt, pos))?;
         let left = self.coerce(l, TypeSpec::plain(ty), CastContext::Assignment);
         let right = self.coerce(r, TypeSpec::plain(ty), CastContext::Assignment);
         match (left, right) {
@@ -67,8 +67,22 @@ impl Analyzer<'_> {
     }
 
     pub(super) fn compare(&mut self, op: CmpOp, l: Typed, r: Typed, pos: ast::Pos) -> Result<Raw> {
+        let ty = self.comparison_type(l.ty(), r.ty()).filter(|_| self.semantics().is_postgres());
         let (l, r) = self.coerce_for_comparison(l, r, op.as_str(), pos)?;
-        Ok(Raw::Compare(op, Box::new(l), Box::new(r)))
+        Ok(match ty.and_then(|ty| BinaryFn::postgres_order(op, ty)) {
+            Some(op) => Raw::Binary(op, Box::new(l), Box::new(r)),
+            None => Raw::Compare(op, Box::new(l), Box::new(r)),
+        })
+    }
+
+    /// Returns the type in which the dialect compares two operands, if it can.
+    fn comparison_type(&self, left: SqlType, right: SqlType) -> Option<SqlType> {
+        use SqlType::{Array, Interval, Time};
+        match (left, right) {
+            (Array(_), Array(_)) if self.has_postgres_overloads() && left != right => None,
+            (Time, Interval) | (Interval, Time) if self.has_postgres_overloads() => Some(Interval),
+            _ => op::comparison_type(left, right),
+        }
     }
 
     /// Analyzes a comparison of two rows, each a constructor or, beside one, a subquery. Returns
@@ -212,18 +226,22 @@ impl Analyzer<'_> {
         Ok(boolean(shared.around(if negated { Raw::Not(Box::new(any)) } else { any })))
     }
 
-    /// Converts the strings of an IN list that read no column to the type of its left side, if they
-    /// are at least two. As in PostgreSQL, that side alone then decides whether padding counts.
+    /// Converts the items of an IN list that read no column to the type of its left side, if they
+    /// are at least two. As in PostgreSQL, that side alone then decides on padding and precision.
     fn with_padding_of(&mut self, left: SqlType, items: Vec<Typed>) -> Result<Vec<Typed>> {
         use SqlType::{Bpchar, Text, Varchar};
         let (from, to) = match left {
+            SqlType::Float4 if self.has_postgres_overloads() => (SqlType::Numeric, left),
             Varchar if !self.keeps_padding => (Bpchar, Text),
             Bpchar if !self.keeps_padding => (Text, Bpchar),
             _ => return Ok(items),
         };
         let is_listed = |it: &Typed| !it.expr.any(&mut |e| matches!(e, Raw::Column(_)));
         let is_list = items.iter().filter(|it| is_listed(it)).nth(1).is_some();
-        let converted = |it: Typed| match is_list && it.ty() == from && is_listed(&it) {
+        let converted = |it: Typed| match is_list
+            && (it.ty() == from || it.ty().is_int() && to.is_float())
+            && is_listed(&it)
+        {
             true => Ok(Typed::new(self.coerce_implicit(it, to)?, to)),
             false => Ok(it),
         };

@@ -1,4 +1,4 @@
-//! Analysis of arrays, vectors and records.
+//! Analysis of records.
 //!
 //! The type `record` does not name a value's fields. As in PostgreSQL, its type modifier does: it
 //! is an index into the analyzer's list of record types, and travels with the column.
@@ -6,108 +6,18 @@
 use std::sync::Arc;
 
 use crdb_sql_catalog::is_unused_alias;
-use crdb_sql_expr::FuncRef;
-use crdb_sql_expr::func::{Builtin, array_at, int_at, str_at};
 use crdb_sqlfront::ast::{self, ALL_FIELDS};
-use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Scope, qualifier_matches};
-use super::types::common_type;
-
-/// `array[from:to]`, with inclusive bounds.
-static SLICE: Builtin = Builtin::new("[:]", &[], SqlType::Unknown, |_, args| {
-    let Some(array) = array_at(args, 0) else { return Ok(Datum::Null) };
-    let bound = |at| usize::try_from(int_at(args, at)).unwrap_or(0);
-    let items = array.items.iter().take(bound(2)).skip(bound(1).saturating_sub(1));
-    Ok(Datum::array(array.elem, items.cloned().collect()))
-});
-
-/// `name[index]`, which counts bytes from 0. A byte that is not a character reads as empty.
-static NAME_BYTE: Builtin = Builtin::new("[]", &[], SqlType::QChar, |_, args| {
-    let at = usize::try_from(int_at(args, 1)).ok().filter(|at| *at < 64);
-    Ok(at.map_or(Datum::Null, |at| Datum::text(str_at(args, 0).get(at..=at).unwrap_or_default())))
-});
 
 pub(super) fn integer(value: i64) -> Typed {
-    Typed::new(Raw::Const(Datum::Int(value)), SqlType::Int8)
+    Typed::new(Raw::Const(Datum::Int(value)), SqlType::Int4)
 }
 
 impl Analyzer<'_> {
-    pub(super) fn array(&mut self, items: Vec<Typed>, pos: ast::Pos) -> Result<Typed> {
-        let types: Vec<SqlType> = items.iter().map(Typed::ty).collect();
-        let elem = common_type("ARRAY", &types)?;
-        let array = elem.array_of().ok_or_else(|| {
-            SqlError::unsupported("multi-dimensional arrays").with_position(pos.0)
-        })?;
-        let items =
-            items.into_iter().map(|i| self.coerce_implicit(i, elem)).collect::<Result<_>>()?;
-        Ok(Typed::new(Raw::Array { elem, items }, array))
-    }
-
-    pub(super) fn subscript(
-        &mut self,
-        scope: &mut Scope,
-        e: &ast::Expr,
-        subscript: &ast::Subscript,
-        clause: Clause,
-    ) -> Result<Typed> {
-        let array = self.expr(scope, e, clause)?;
-        let given = array.ty();
-        if let (SqlType::Name, ast::Subscript::Index(at)) = (given, subscript) {
-            let at = self.expr(scope, at, clause)?;
-            let args = vec![array.expr, self.coerce_implicit(at, SqlType::Int8)?];
-            return Ok(Typed::new(Raw::Call(FuncRef(&NAME_BYTE), args), SqlType::QChar));
-        }
-        if let (SqlType::Jsonb, ast::Subscript::Index(at)) = (given, subscript) {
-            self.gate("a subscript of jsonb")?;
-            // As a path, a string may stand for an array's index, and a number for an object's key.
-            let at = self.expr(scope, at, clause)?;
-            if !(at.ty().is_int() || at.ty().is_string() || at.ty() == SqlType::Unknown) {
-                let message = format!("subscript type {} is not supported", at.ty());
-                return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message)
-                    .with_hint("Cast the subscript to an integer or to text.")
-                    .with_position(e.pos().0));
-            }
-            let at = self.coerce(at, TypeSpec::plain(SqlType::Text), CastContext::Explicit)?;
-            let path = self.array(vec![Typed::new(at, SqlType::Text)], e.pos())?;
-            return self.operator(&ast::BinaryOp::JsonGetPath, array, path, e.pos());
-        }
-        let ty @ SqlType::Array(elem) = given.vector_as_array() else {
-            let message = format!("cannot subscript type {given} because it is not an array");
-            return Err(
-                SqlError::new(SqlState::DATATYPE_MISMATCH, message).with_position(e.pos().0)
-            );
-        };
-        let mut index = |e: Option<&ast::Expr>, default| {
-            let Some(e) = e else { return Ok(integer(default).expr) };
-            let index = self.expr(scope, e, clause)?;
-            let index = self.rebase_subscript(given, index, 1)?;
-            self.coerce_implicit(index, SqlType::Int8)
-        };
-        Ok(match subscript {
-            ast::Subscript::Index(at) => Typed::new(
-                Raw::Subscript(Box::new(array.expr), Box::new(index(Some(at), 1)?)),
-                *elem,
-            ),
-            ast::Subscript::Slice(from, to) => {
-                let args =
-                    vec![array.expr, index(from.as_ref(), 1)?, index(to.as_ref(), i64::MAX)?];
-                Typed::new(Raw::Call(FuncRef(&SLICE), args), ty)
-            }
-        })
-    }
-
-    /// Adds `by` to a subscript if `of` is a vector type. Vectors count from 0, and arrays from 1.
-    pub(super) fn rebase_subscript(&mut self, of: SqlType, index: Typed, by: i64) -> Result<Typed> {
-        if of == of.vector_as_array() {
-            return Ok(index);
-        }
-        self.operator(&ast::BinaryOp::Plus, index, integer(by), ast::Pos::UNKNOWN)
-    }
-
     /// Analyzes `ROW(...)`.
     pub(super) fn row(
         &mut self,
@@ -172,12 +82,16 @@ impl Analyzer<'_> {
             values.push(value.expr);
         }
         let fields = Fields::from(fields);
-        let spec = TypeSpec {
+        Ok(Typed { spec: self.record_type(&fields), expr: Raw::Record(fields, values) })
+    }
+
+    /// Returns the type of the records that have these fields.
+    pub(super) fn record_type(&mut self, fields: &Fields) -> TypeSpec {
+        self.records.push(Arc::clone(fields));
+        TypeSpec {
             ty: SqlType::Record,
-            typmod: i32::try_from(self.records.len()).unwrap_or(-1),
-        };
-        self.records.push(Arc::clone(&fields));
-        Ok(Typed { expr: Raw::Record(fields, values), spec })
+            typmod: i32::try_from(self.records.len() - 1).unwrap_or(-1),
+        }
     }
 
     /// Returns the name and expression of each field of a record.

@@ -9,6 +9,7 @@ use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::Analyzer;
+use super::dialect::stored_forms;
 use super::index::INDEX_EXPRESSION;
 use super::raw::lower;
 use super::scope::{Clause, Place, Scope, rename_scope, table_scope};
@@ -123,16 +124,15 @@ impl Analyzer<'_> {
             }
             Some(ast::ConflictTarget::Index { columns, predicate }) => {
                 let own = |e| without_alias(e, insert.alias.as_ref());
-                let key: Vec<Expr> = columns
+                let key = columns.iter().map(|part| self.conflict_key_part(table, &own(part)));
+                let key: Vec<Vec<Expr>> = key.collect::<Result<_>>()?;
+                let forms = predicate
                     .iter()
-                    .map(|part| self.conflict_key_part(table, &own(part)))
-                    .collect::<Result<_>>()?;
-                let predicate =
-                    predicate.as_ref().map(|it| self.index_predicate(table, &own(it), false));
-                let conditions = simplified(predicate.transpose()?);
+                    .map(|it| meanings(&own(it), |e| self.index_predicate(table, e, false)));
+                let conditions = simplified(forms.collect::<Result<Vec<_>>>()?.concat());
                 let is_key = |parts: Vec<Expr>| {
-                    parts.iter().all(|it| key.contains(it))
-                        && key.iter().all(|it| parts.contains(it))
+                    parts.iter().all(|it| key.iter().any(|forms| forms.contains(it)))
+                        && key.iter().all(|forms| forms.iter().any(|it| parts.contains(it)))
                 };
                 let primary = is_key(
                     table.declared_key().iter().map(|part| Expr::Column(part.column)).collect(),
@@ -162,10 +162,22 @@ impl Analyzer<'_> {
         if found.0 || !found.1.is_empty() { Ok(found) } else { Err(error) }
     }
 
-    fn conflict_key_part(&self, table: &Arc<TableDesc>, part: &ast::Expr) -> Result<Expr> {
+    fn conflict_key_part(&self, table: &Arc<TableDesc>, part: &ast::Expr) -> Result<Vec<Expr>> {
         match part {
-            ast::Expr::Column(name) => target(table, name.column()).map(Expr::Column),
-            _ => lower(self.index_expression(table, part, INDEX_EXPRESSION, false)?.expr),
+            ast::Expr::Column(name) => Ok(vec![Expr::Column(target(table, name.column())?)]),
+            _ => meanings(part, |e| {
+                lower(self.index_expression(table, e, INDEX_EXPRESSION, false)?.expr)
+            }),
         }
+    }
+}
+
+/// Lists what an expression can mean in an index, whichever dialect has created that. Fails only
+/// if it is valid in none.
+fn meanings(e: &ast::Expr, analyze: impl FnMut(&ast::Expr) -> Result<Expr>) -> Result<Vec<Expr>> {
+    let all = Vec::from_iter(stored_forms(e).iter().map(analyze));
+    match all.iter().any(Result::is_ok) {
+        true => Ok(all.into_iter().flatten().collect()),
+        false => all.into_iter().collect(),
     }
 }

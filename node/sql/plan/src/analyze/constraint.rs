@@ -11,6 +11,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::context::AnalysisContext;
+use super::dialect::with_mark;
 use super::enums::with_qualified_types;
 use super::index::add_index;
 use super::names::{column_id, display_name, generated_name, object_name};
@@ -51,7 +52,7 @@ pub fn add_constraint(
         ast::TableConstraint::PrimaryKey { .. } => {}
         ast::TableConstraint::Index(def) => add_index(info, catalog, table, def, state)?,
         ast::TableConstraint::Check { name, expr, .. } => {
-            let expr = &with_qualified_types(info, catalog, table.database, expr)?;
+            let expr = &with_mark(info, with_qualified_types(info, catalog, table.database, expr)?);
             let condition = Analyzer::new(info, catalog, Vec::new()).check_condition(
                 &Arc::new(table.clone()),
                 expr,

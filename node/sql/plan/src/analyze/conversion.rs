@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use crdb_settings::Dialect;
 use crdb_sql_catalog::alteration::{Alteration, Conversion, ConversionSettings};
+use crdb_sql_catalog::dialect_mark::{self, StoredDialect};
 use crdb_sql_catalog::{ColumnDesc, Identity, PathSource, SearchPath, TableDesc};
 use crdb_sql_expr::{Env, Expr};
 use crdb_sqlfront::ast;
@@ -32,13 +32,15 @@ const DATE_ORDERS: [(DateOrder, &str); 3] =
 /// Returns the settings of a session that a conversion can depend on.
 pub(super) fn conversion_settings(env: &Env) -> Result<ConversionSettings> {
     let order = DATE_ORDERS.iter().find(|(order, _)| *order == env.format.date_order);
+    let StoredDialect(is_postgres, dialect_name) = StoredDialect::of(env.dialect);
     Ok(ConversionSettings {
         time_zone: env.vars.get("timezone")?.to_owned(),
         date_order: order.map_or("", |(_, name)| name).to_owned(),
         iso_intervals: env.format.iso_intervals,
         extra_float_digits: env.format.extra_float_digits,
         now_micros: env.format.now_micros,
-        is_postgres: env.dialect == Dialect::PostgreSql,
+        is_postgres,
+        dialect_name,
         user: env.current_user().to_owned(),
         database: env.database.clone(),
         search_path: env.vars.get("search_path")?.to_owned(),
@@ -59,7 +61,7 @@ pub fn statement_env(info: AnalysisContext<'_>, settings: &ConversionSettings) -
     format.enums = info.env.catalog.clone().map(|it| it as _);
     format.extra_float_digits = settings.extra_float_digits;
     (format.now_micros, env.statement_micros) = (settings.now_micros, settings.now_micros);
-    env.dialect = if settings.is_postgres { Dialect::PostgreSql } else { Dialect::CockroachDb };
+    env.set_dialect(StoredDialect(settings.is_postgres, settings.dialect_name.clone()).dialect());
     (env.user, env.database) = (settings.user.clone(), settings.database.clone());
     env.vars.set_fixed("timezone", settings.time_zone.clone());
     env.vars.set_fixed("search_path", settings.search_path.clone());
@@ -126,6 +128,7 @@ impl Analyzer<'_> {
         is_new: bool,
     ) -> Result<Expr> {
         let region_type = self.snapshot.region_type(table.database);
+        let (mark, e) = dialect_mark::split(e);
         let qualified = match e {
             // The assignment below would read it with the session's settings.
             ast::Expr::Literal(ast::Literal::String(_), _) if has_session_input(column.spec.ty) => {
@@ -139,6 +142,7 @@ impl Analyzer<'_> {
             }
             _ => with_qualified_types(self.info, self.snapshot, table.database, e)?,
         };
+        let qualified = dialect_mark::marked(qualified, mark);
         let typed =
             self.stored_expression(table, &qualified, "column generation expressions", is_new)?;
         let invalid = |message: &str| SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message);
@@ -147,7 +151,8 @@ impl Analyzer<'_> {
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         }
         let found = typed.ty();
-        let value = self.coerce(typed, column.spec, CastContext::Assignment);
+        let value = self
+            .as_stored(&qualified, |it, _| it.coerce(typed, column.spec, CastContext::Assignment));
         let value = value.map_err(|error| default_mismatch_error(error, column, found))?;
         if is_new && found != SqlType::Unknown && is_mutable(table, &value) {
             return Err(invalid("generation expression is not immutable"));

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crdb_settings::Dialect;
 use crdb_sql_catalog::acl::USAGE;
+use crdb_sql_catalog::dialect_mark::StoredDialect;
 use crdb_sql_catalog::view::{BoundColumn, Reference, ReferenceKind, whole_row_reference};
 use crdb_sql_catalog::{CatalogData, ColumnDesc, Need, Object, RunAs, TableDesc, ViewDesc};
 use crdb_sqlfront::ast::{self, Ident, ObjectName, Visitor};
@@ -16,8 +17,8 @@ use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, Typ
 use super::Analyzer;
 use super::bindings::{Bindings, Numberer, record_pos, wildcard_pos};
 use super::context::AnalysisContext;
+use super::output_name::output_name;
 use super::scope::{Clause, Place, Scope, table_scope};
-use super::select::output_name;
 use crate::physical::Column;
 
 /// Analyzes the query of a view in `database`, and returns its columns and its stored form. `id` is
@@ -94,7 +95,7 @@ pub fn new_condition(
     analyze(&mut recording, &e).map_err(SqlError::without_position)?;
     let bindings = recording.bindings.unwrap_or_default();
     let mut binder = Binder::new(info, catalog, &bindings);
-    e.visit(&mut ImplicitAliases(&bindings));
+    e.visit(&mut ImplicitAliases(&bindings, info.env.dialect));
     e.visit(&mut binder);
     let stored = binder.finish(format!("SELECT {e}"))?;
     // A temporary table's policy may name the table itself.
@@ -214,14 +215,14 @@ impl Visitor for Refusals {
 
 /// Writes out the name of each output column that is named after an enum or, in a policy, after a
 /// column of its table or a whole row, because those can be renamed.
-struct ImplicitAliases<'a>(&'a Bindings);
+struct ImplicitAliases<'a>(&'a Bindings, Dialect);
 
 impl Visitor for ImplicitAliases<'_> {
     fn select(&mut self, select: &mut ast::Select) {
         let Bindings { types, row_columns, whole_rows, .. } = self.0;
         for item in &mut select.items {
             let ast::SelectItem::Expr { expr, alias: alias @ None } = item else { continue };
-            let name = output_name(expr);
+            let name = output_name(expr, self.1);
             expr.visit(&mut |part: &mut ast::Expr| {
                 let is_bound = match &*part {
                     ast::Expr::Cast { ty, .. } => types.contains_key(&ty.pos),
@@ -230,7 +231,7 @@ impl Visitor for ImplicitAliases<'_> {
                     }),
                     _ => false,
                 };
-                if is_bound && output_name(part) == name {
+                if is_bound && output_name(part, self.1) == name {
                     *alias = Some(Ident { quoted: true, ..Ident::synthetic(&name) });
                 }
             });
@@ -252,9 +253,11 @@ struct Binder<'a> {
 
 impl<'a> Binder<'a> {
     fn new(info: AnalysisContext<'_>, catalog: &'a CatalogData, bindings: &'a Bindings) -> Self {
+        let StoredDialect(is_postgresql, dialect_name) = StoredDialect::of(info.env.dialect);
         let view = ViewDesc {
             names: bindings.names.iter().cloned().collect(),
-            is_postgresql: info.env.dialect == Dialect::PostgreSql,
+            is_postgresql,
+            dialect_name,
             grouping_keys: bindings.grouping_keys.iter().copied().collect(),
             ..ViewDesc::default()
         };
@@ -276,7 +279,7 @@ impl<'a> Binder<'a> {
         mut query: ast::Query,
     ) -> Result<ViewDesc> {
         let mut binder = Self::new(info, catalog, bindings);
-        query.visit(&mut ImplicitAliases(bindings));
+        query.visit(&mut ImplicitAliases(bindings, info.env.dialect));
         query.visit(&mut binder);
         binder.finish(query.to_string())
     }
@@ -345,16 +348,11 @@ impl<'a> Binder<'a> {
                 return Some(ast::Expr::Literal(ast::Literal::String(text), pos));
             }
         };
-        Some(ast::Expr::Function(Box::new(ast::FunctionCall {
-            name: self.refer(kind, id.into(), Reference { keys, ..Reference::default() }),
-            args: ast::FunctionArgs::List(Vec::new()),
-            distinct: false,
-            order_by: Vec::new(),
-            within_group: Vec::new(),
-            filter: None,
-            over: None,
-            bare: false,
-        })))
+        let name = self.refer(kind, id.into(), Reference { keys, ..Reference::default() });
+        Some(ast::Expr::Function(Box::new(ast::FunctionCall::new(
+            name,
+            ast::FunctionArgs::List(Vec::new()),
+        ))))
     }
 
     fn relation(&mut self, table: &mut ast::TableRef) {

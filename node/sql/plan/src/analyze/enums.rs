@@ -64,6 +64,10 @@ pub(super) fn user_type(
 ) -> Option<SqlType> {
     let parts: Vec<&str> = name.parts.iter().map(Ident::as_str).collect();
     let is_built_in = matches!(name.parts.as_slice(), [only] if built_in_type(only).is_some());
+    // The types of 0.2 must not hide the enums of the same name that were created before.
+    let is_built_in = is_built_in
+        && !built_in_type(name.last())
+            .is_some_and(|it| it.is_new_in_0_2() && it.element() != SqlType::Json);
     if is_built_in { None } else { info.env.path.user_type(catalog, &parts) }
 }
 
@@ -164,7 +168,8 @@ pub fn with_renamed_labels(
     analyzer.default_sequences =
         table.columns.iter().flat_map(|it| &it.sequences).copied().collect();
     let mut scope = table_scope(table, &Place::default(), 0..);
-    let typed = analyzer.expr(&mut scope, &e, Clause::Plain("stored expressions"))?;
+    let typed = analyzer
+        .as_stored(&e, |it, e| it.expr(&mut scope, e, Clause::Plain("stored expressions")))?;
     if let Some(spec) = result {
         analyzer.coerce(typed, spec, CastContext::Explicit)?;
     }
@@ -185,16 +190,12 @@ impl Analyzer<'_> {
     pub(super) fn cast_type(&mut self, ty: &ast::TypeName) -> Result<TypeSpec> {
         let stored = self.home.and_then(|database| stored_type(self.snapshot, database, &ty.name));
         let user = stored.or_else(|| user_type(self.info, self.snapshot, &ty.name));
-        let spec = type_spec(ty, self.info.env.dialect, user)?;
+        let spec = type_spec(ty, self.dialect, user)?;
+        if spec.ty.is_new_in_0_2() || ty.array_depth > 1 {
+            self.gate(&format!("the type {ty}"))?;
+        }
         self.bind(|it| it.types.extend(user.map(|_| (ty.pos, spec.ty.oid()))));
         Ok(spec)
-    }
-
-    /// Analyzes `ARRAY[...]` in a cast to an array of `elem`. As in PostgreSQL, each item is cast,
-    /// so that a literal is bound to its value.
-    pub(super) fn cast_items(&mut self, items: Vec<Typed>, elem: SqlType) -> Result<Raw> {
-        let cast = |item| self.coerce(item, TypeSpec::plain(elem), CastContext::Explicit);
-        Ok(Raw::Array { elem, items: items.into_iter().map(cast).collect::<Result<_>>()? })
     }
 
     /// Returns the constant for a literal of an enum, by the labels of the statement's catalog. For
@@ -209,11 +210,12 @@ impl Analyzer<'_> {
             self.bind(|it| it.add_value(text, to, value.clone()));
             return Ok(Some(Raw::Const(value)));
         }
+        let semantics = self.semantics();
         if let Some(bindings) = &mut self.bindings
             && self.home.is_none()
             && has_session_input(to)
         {
-            let value = Datum::decode_text(to, text, &self.info.env.format)?;
+            let value = Datum::decode_text(to, text, &self.info.env.format.under(semantics))?;
             bindings.add_session_value(text, to, value)?;
         }
         Ok(None)
@@ -223,7 +225,9 @@ impl Analyzer<'_> {
     /// so the type is passed as well.
     pub(super) fn enum_function(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
-        let ty = common_type(name, &types).ok().filter(|ty| ty.category() == Category::Enum);
+        let ty = common_type(name, &types, self.semantics())
+            .ok()
+            .filter(|ty| ty.category() == Category::Enum);
         let (Some(ty), Some(array)) = (ty, ty.and_then(SqlType::array_of)) else {
             return Err(undefined(name, &types));
         };
@@ -237,6 +241,6 @@ impl Analyzer<'_> {
         for arg in args {
             operands.push(self.coerce_implicit(arg, ty)?);
         }
-        Ok(Typed::new(Raw::Call(FuncRef(function), operands), result))
+        Ok(Typed::new(Raw::Call(FuncRef::new(function), operands), result))
     }
 }

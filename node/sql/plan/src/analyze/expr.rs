@@ -1,12 +1,13 @@
 //! Analysis of scalar expressions: name resolution, typing and constant folding.
 
-use crdb_sql_expr::func::syntax::{BIT_NOT, ILIKE, LIKE, SIMILAR, negation};
-use crdb_sql_expr::func::{BinaryFn, op};
-use crdb_sql_expr::{CmpOp, FuncRef, srf_not_allowed};
+use crdb_sql_catalog::dialect_mark;
+use crdb_sql_expr::func::integer_type;
+use crdb_sql_expr::func::syntax::{ILIKE, LIKE, SIMILAR};
+use crdb_sql_expr::{Binding, CmpOp, FuncRef, srf_not_allowed};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
-use crdb_value::cast::CastContext;
-use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::cast::{CastContext, check_int};
+use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, bits, interval};
 
 use super::Analyzer;
 use super::comparison::no_operator;
@@ -25,11 +26,6 @@ pub(super) fn comparison(op: &BinaryOp) -> Option<CmpOp> {
         BinaryOp::GtEq => CmpOp::GtEq,
         _ => return None,
     })
-}
-
-/// Returns the spelling of a built-in operator as a static string.
-fn operator_name(op: &BinaryOp) -> Option<&'static str> {
-    op::NAMES.split(' ').find(|it| *it == op.as_str())
 }
 
 impl Analyzer<'_> {
@@ -68,7 +64,7 @@ impl Analyzer<'_> {
     fn expr_inner(&mut self, scope: &mut Scope, e: &ast::Expr, clause: Clause) -> Result<Typed> {
         match e {
             ast::Expr::Literal(literal, pos) => {
-                let typed = literal_value(literal, *pos)?;
+                let typed = literal_value(literal, *pos, integer_type(self.dialect))?;
                 self.bind(|it| it.add_literal(&typed.expr, *pos));
                 Ok(typed)
             }
@@ -90,15 +86,9 @@ impl Analyzer<'_> {
             ast::Expr::InList { expr, list, negated, pos } => {
                 self.in_list(scope, expr, list, *negated, *pos, clause)
             }
-            ast::Expr::Between { expr, low, high, negated, pos } => {
-                let mut shared = SharedOperands::default();
-                let value = shared.add(self.expr(scope, expr, clause)?);
-                let low = self.expr(scope, low, clause)?;
-                let high = self.expr(scope, high, clause)?;
-                let from = self.compare(CmpOp::GtEq, value.clone(), low, *pos)?;
-                let to = self.compare(CmpOp::LtEq, value, high, *pos)?;
-                let both = shared.around(Raw::And(Box::new(from), Box::new(to)));
-                Ok(boolean(if *negated { Raw::Not(Box::new(both)) } else { both }))
+            ast::Expr::Between { expr, low, high, symmetric, negated, pos } => {
+                let test = self.between(scope, [expr, low, high], *symmetric, *pos, clause)?;
+                Ok(boolean(if *negated { Raw::Not(Box::new(test)) } else { test }))
             }
             ast::Expr::Like { expr, pattern, kind, escape, negated, .. } => {
                 self.like(scope, (expr, pattern, escape.as_deref()), *kind, *negated, clause)
@@ -115,11 +105,22 @@ impl Analyzer<'_> {
                 self.at_time_zone(scope, expr, zone, clause)
             }
             ast::Expr::Array(items, pos) => {
+                if items.is_empty() && self.has_postgres_overloads() {
+                    return Err(SqlError::new(
+                        SqlState::INDETERMINATE_DATATYPE,
+                        "cannot determine type of empty array",
+                    )
+                    .with_hint(
+                        "Explicitly cast to the desired type, for example ARRAY[]::integer[].",
+                    )
+                    .with_position(pos.0));
+                }
                 let items = self.exprs(scope, items, clause)?;
                 self.array(items, *pos)
             }
-            ast::Expr::Subscript { expr, subscript } => {
-                self.subscript(scope, expr, subscript, clause)
+            ast::Expr::Subscript { .. } => self.subscript(scope, e, clause),
+            ast::Expr::Function(_) if dialect_mark::split(e).0.is_some() => {
+                self.as_stored(e, |this, e| this.expr(scope, e, clause))
             }
             ast::Expr::Function(call) => self.function_call(scope, call, clause),
             ast::Expr::Row(items, _) => self.row(scope, items, clause),
@@ -130,6 +131,33 @@ impl Analyzer<'_> {
             | ast::Expr::Exists { .. }
             | ast::Expr::ArraySubquery(..) => self.subquery_expr(scope, e, clause),
         }
+    }
+
+    fn between(
+        &mut self,
+        scope: &mut Scope,
+        [value, low, high]: [&ast::Expr; 3],
+        is_symmetric: bool,
+        pos: ast::Pos,
+        clause: Clause,
+    ) -> Result<Raw> {
+        let mut shared = SharedOperands::default();
+        let value = shared.add(self.expr(scope, value, clause)?);
+        let mut bounds = [self.expr(scope, low, clause)?, self.expr(scope, high, clause)?];
+        let mut within = |[low, high]: [Typed; 2]| -> Result<Raw> {
+            let from = self.compare(CmpOp::GtEq, value.clone(), low, pos)?;
+            Ok(Raw::And(
+                Box::new(from),
+                Box::new(self.compare(CmpOp::LtEq, value.clone(), high, pos)?),
+            ))
+        };
+        if !is_symmetric {
+            return Ok(shared.around(within(bounds)?));
+        }
+        bounds = bounds.map(|it| shared.add(it));
+        let forward = Box::new(within(bounds.clone())?);
+        bounds.reverse();
+        Ok(shared.around(Raw::Or(forward, Box::new(within(bounds)?))))
     }
 
     fn at_time_zone(
@@ -159,11 +187,16 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         if let ast::TypeModifiers::IntervalFields(fields, None) = &ty.modifiers
             && let ast::Expr::Literal(Literal::String(text), _) = e
-            && let Some(typmod) = crdb_value::interval::typmod(fields, None)
             && ty.array_depth == 0
         {
-            let interval = Interval::parse_typed(text, typmod, false)?;
-            return Ok(Typed::new(Raw::Const(Datum::Interval(interval)), SqlType::Interval));
+            // A unit that is no field, such as `days`, is only that of a bare number.
+            let is_number = text.trim().parse::<f64>().is_ok();
+            let interval = match interval::typmod(fields, None) {
+                Some(typmod) => Interval::parse_typed(text, typmod, self.semantics().is_postgres()),
+                None if is_number => Interval::parse(&format!("{text} {fields}"), false),
+                None => Interval::parse(text, false),
+            };
+            return Ok(Typed::new(Raw::Const(Datum::Interval(interval?)), SqlType::Interval));
         }
         let spec = self.cast_type(ty)?;
         let is_string =
@@ -171,11 +204,11 @@ impl Analyzer<'_> {
         let typed = match (e, spec.ty) {
             (ast::Expr::Array(items, _), SqlType::Array(elem))
                 if matches!(elem, SqlType::Enum(_))
+                    || self.has_postgres_overloads()
                     || has_session_input(*elem)
                         && (items.is_empty() || items.iter().any(is_string)) =>
             {
-                let items = self.exprs(scope, items, clause)?;
-                Typed::new(self.cast_items(items, *elem)?, spec.ty)
+                Typed::new(self.cast_items(scope, items, spec.ty, clause)?, spec.ty)
             }
             _ => self.expr(scope, e, clause)?,
         };
@@ -258,37 +291,10 @@ impl Analyzer<'_> {
         }
         // The smallest int8 is in range only when parsed together with its sign.
         if let (UnaryOp::Minus, ast::Expr::Literal(Literal::Number(digits), _)) = (op, e) {
-            return number_literal(&format!("-{digits}"), pos);
+            return number_literal(&format!("-{digits}"), pos, integer_type(self.dialect));
         }
         let typed = self.expr(scope, e, clause)?;
-        let ty = typed.ty();
-        let undefined = || {
-            SqlError::new(
-                SqlState::UNDEFINED_FUNCTION,
-                format!("operator does not exist: {} {ty}", unary_name(op)),
-            )
-            .with_position(pos.0)
-        };
-        match op {
-            UnaryOp::Plus if ty.is_number() || ty == SqlType::Interval => Ok(typed),
-            UnaryOp::Minus => {
-                let (ty, typed) = if ty == SqlType::Unknown {
-                    let expr = self.coerce_implicit(typed, SqlType::Float8)?;
-                    (SqlType::Float8, Typed::new(expr, SqlType::Float8))
-                } else {
-                    (ty, typed)
-                };
-                let entry = negation(ty).ok_or_else(undefined)?;
-                Ok(Typed::new(Raw::Call(FuncRef(entry), vec![typed.expr]), ty))
-            }
-            UnaryOp::BitNot if ty.is_int() => {
-                Ok(Typed::new(Raw::Call(FuncRef(&BIT_NOT), vec![typed.expr]), ty))
-            }
-            UnaryOp::Abs => self.call_function("abs", vec![typed]),
-            UnaryOp::SquareRoot => self.call_function("sqrt", vec![typed]),
-            UnaryOp::CubeRoot => self.call_function("cbrt", vec![typed]),
-            _ => Err(undefined()),
-        }
+        self.prefix_operator(op, typed, pos)
     }
 
     fn binary(
@@ -314,36 +320,6 @@ impl Analyzer<'_> {
         let l = self.expr(scope, left, clause)?;
         let r = self.expr(scope, right, clause)?;
         self.operator(op, l, r, pos)
-    }
-
-    pub(super) fn operator(
-        &mut self,
-        op: &BinaryOp,
-        l: Typed,
-        r: Typed,
-        pos: ast::Pos,
-    ) -> Result<Typed> {
-        if let Some(cmp) = comparison(op) {
-            return self.compare(cmp, l, r, pos).map(boolean);
-        }
-        let (lt, rt) = (l.ty(), r.ty());
-        let missing = || no_operator(op.as_str(), lt, rt, pos);
-        let name = operator_name(op).ok_or_else(missing)?;
-        if let Some(function) = op::array_concat(lt, rt).filter(|_| name == "||") {
-            return self.call_function(function, vec![l, r]);
-        }
-        let found = op::binary(name, lt, rt).ok_or_else(missing)?;
-        let l = if op::pattern_op(name).is_some() { l.keeping_padding() } else { l };
-        self.apply_binary(found, l, r)
-    }
-
-    fn apply_binary(&mut self, found: BinaryFn, l: Typed, r: Typed) -> Result<Typed> {
-        // Concatenation accepts any type and casts it to text.
-        let context =
-            if found.name == "||" { CastContext::Explicit } else { CastContext::Assignment };
-        let left = self.coerce(l, TypeSpec::plain(found.left), context)?;
-        let right = self.coerce(r, TypeSpec::plain(found.right), context)?;
-        Ok(Typed::new(Raw::Binary(found, Box::new(left), Box::new(right)), found.result))
     }
 
     fn analyze_is_test(
@@ -379,8 +355,13 @@ impl Analyzer<'_> {
         negated: bool,
         clause: Clause,
     ) -> Result<Typed> {
-        let text = self.expr(scope, e, clause)?.keeping_padding();
-        let mut args = vec![text, self.expr(scope, pattern, clause)?];
+        let (text, pattern) =
+            (self.expr(scope, e, clause)?.keeping_padding(), self.expr(scope, pattern, clause)?);
+        if (kind, text.ty(), escape.is_none()) == (ast::LikeKind::Like, SqlType::Bytea, true) {
+            let op = BinaryOp::Other(if negated { "!~~" } else { "~~" }.to_owned());
+            return self.operator(&op, text, pattern, e.pos());
+        }
+        let mut args = vec![text, pattern];
         args.push(match escape {
             Some(escape) => self.expr(scope, escape, clause)?,
             None => Typed::new(Raw::Const(Datum::text("\\")), SqlType::Text),
@@ -399,7 +380,8 @@ impl Analyzer<'_> {
             ast::LikeKind::ILike => &ILIKE,
             ast::LikeKind::SimilarTo => &SIMILAR,
         };
-        let call = Raw::Call(FuncRef(entry), args);
+        let binding = Binding { semantics: self.semantics(), ..Binding::NONE };
+        let call = Raw::Call(FuncRef::bound(entry, binding), args);
         Ok(boolean(if negated { Raw::Not(Box::new(call)) } else { call }))
     }
 
@@ -436,8 +418,10 @@ impl Analyzer<'_> {
         {
             return Err(srf_not_allowed("CASE").with_position(pos.0));
         }
-        let types: Vec<SqlType> = results.iter().map(Typed::ty).collect();
-        let ty = common_type("CASE", &types)?;
+        let mut types: Vec<SqlType> = results.iter().map(Typed::ty).collect();
+        // PostgreSQL looks at the type of ELSE first.
+        types.rotate_right(self.has_postgres_overloads().into());
+        let ty = common_type("CASE", &types, self.semantics())?;
         let mut results =
             results.into_iter().map(|r| self.coerce_implicit(r, ty)).collect::<Result<Vec<_>>>()?;
         let otherwise = Box::new(results.pop().unwrap_or(Raw::Const(Datum::Null)));
@@ -446,38 +430,28 @@ impl Analyzer<'_> {
     }
 }
 
-fn unary_name(op: UnaryOp) -> &'static str {
-    match op {
-        UnaryOp::Not => "NOT",
-        UnaryOp::Minus => "-",
-        UnaryOp::Plus => "+",
-        UnaryOp::BitNot => "~",
-        UnaryOp::SquareRoot => "|/",
-        UnaryOp::CubeRoot => "||/",
-        UnaryOp::Abs => "@",
-    }
-}
-
-fn number_literal(digits: &str, pos: ast::Pos) -> Result<Typed> {
+/// Reads a number. A whole one has the type `integer` if it fits.
+fn number_literal(digits: &str, pos: ast::Pos, integer: SqlType) -> Result<Typed> {
     let whole = digits.bytes().all(|b| b.is_ascii_digit() || b == b'-');
     if let (true, Ok(value)) = (whole, digits.parse::<i64>()) {
-        return Ok(Typed::new(Raw::Const(Datum::Int(value)), SqlType::Int8));
+        let ty = if check_int(value, integer).is_ok() { integer } else { SqlType::Int8 };
+        return Ok(Typed::new(Raw::Const(Datum::Int(value)), ty));
     }
     let value = Decimal::parse(digits).map_err(|e| e.with_position(pos.0))?;
     Ok(Typed::new(Raw::Const(Datum::decimal(value)), SqlType::Numeric))
 }
 
-fn literal_value(literal: &Literal, pos: ast::Pos) -> Result<Typed> {
+fn literal_value(literal: &Literal, pos: ast::Pos, integer: SqlType) -> Result<Typed> {
     Ok(match literal {
         Literal::Null => Typed::new(Raw::Const(Datum::Null), SqlType::Unknown),
         Literal::Bool(b) => boolean(Raw::Const(Datum::Bool(*b))),
-        Literal::Number(digits) => number_literal(digits, pos)?,
+        Literal::Number(digits) => number_literal(digits, pos, integer)?,
         Literal::String(s) => Typed::new(Raw::Const(Datum::text(s.as_str())), SqlType::Unknown),
         Literal::Bytes(b) => {
             Typed::new(Raw::Const(Datum::Bytes(b.as_slice().into())), SqlType::Bytea)
         }
-        Literal::BitString(_) => {
-            return Err(SqlError::unsupported("bit strings").with_position(pos.0));
+        Literal::BitString(digits) => {
+            Typed::new(Raw::Const(Datum::Bits(bits::parse(digits)?)), SqlType::Bit)
         }
     })
 }

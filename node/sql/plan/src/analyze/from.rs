@@ -216,25 +216,28 @@ impl Analyzer<'_> {
             return Err(SqlError::syntax("* is not allowed as the argument of a table function")
                 .with_position(pos.0));
         };
-        if !function.column_types.is_empty() {
-            return Err(
-                SqlError::unsupported("column definitions of table functions").with_position(pos.0)
-            );
+        let mut defined = Vec::new();
+        for (name, ty) in &function.column_types {
+            self.gate("column definitions of a function")?;
+            defined.push((name.value.clone(), self.cast_type(ty)?));
         }
+        let defined = (!defined.is_empty()).then(|| defined.into());
         let mut scope = Scope::default();
         let args = self.exprs(&mut scope, args, Clause::Plain("functions in FROM"))?;
-        let call = self.resolve_call(&name, args).map_err(|e| e.with_position(pos.0))?;
+        let mut call =
+            self.resolve_call(&function.call, args, defined).map_err(|e| e.with_position(pos.0))?;
         let table =
             function.alias.as_ref().map_or(function.call.name.last(), |it| &it.name).value.clone();
         let single = call.ty() != SqlType::Record;
         // A single column takes the table's name, unless the function names it.
         let column = if name.contains("_array_elements") { "value" } else { &table };
         self.bind(|it| it.function_columns.extend(single.then(|| (pos, column.to_owned()))));
+        // A record is computed once for all its fields.
+        let mut plan = self.plan_srfs(Node::default(), &mut [&mut call.expr])?;
         let fields = if single { vec![(column.to_owned(), call)] } else { self.fields(call)? };
         let (described, mut exprs): (Vec<_>, Vec<_>) =
             fields.into_iter().map(|(name, it)| ((name, it.spec), it.expr)).unzip();
-        let plan = self.plan_srfs(Node::default(), &mut Vec::from_iter(&mut exprs))?;
-        let plan = self.plan_subqueries(plan, &mut exprs)?;
+        plan = self.plan_subqueries(plan, &mut exprs)?;
         let plan = self.computed(plan, exprs)?;
         scope.columns.extend(plan.columns.into_iter().zip(described).map(|(id, (name, spec))| {
             ScopeColumn {

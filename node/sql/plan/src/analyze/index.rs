@@ -6,18 +6,20 @@
 use std::sync::Arc;
 
 use crdb_keys::Span;
-use crdb_sql_catalog::ZoneObject;
 use crdb_sql_catalog::elements::{IndexKeyPart, IndexState, SecondaryIndex};
 use crdb_sql_catalog::encoding::is_key_type;
 use crdb_sql_catalog::{
-    CatalogData, IndexLayout, RowPartitions, TableDesc, duplicate_relation, undefined_index,
+    CatalogData, IndexLayout, RowPartitions, TableDesc, duplicate_relation, operator_class,
+    undefined_index,
 };
+use crdb_sql_catalog::{ZoneObject, dialect_mark};
 use crdb_sql_expr::{Env, EvalCtx, Expr};
 use crdb_sqlfront::ast;
 use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::context::AnalysisContext;
+use super::dialect::with_mark;
 use super::enums::with_qualified_types;
 use super::mutability::is_mutable;
 use super::names::{column_id, generated_name};
@@ -30,32 +32,6 @@ use crate::rewrite::{is_test, simplified};
 /// The two places of an expression in an index, as errors name them.
 pub(super) const INDEX_EXPRESSION: &str = "index expression";
 const INDEX_PREDICATE: &str = "index predicate";
-
-/// The accepted operator classes. None changes the index, because strings always compare by bytes.
-const OPERATOR_CLASSES: &[&str] = &[
-    "bool_ops",
-    "bpchar_ops",
-    "bpchar_pattern_ops",
-    "bytea_ops",
-    "date_ops",
-    "float4_ops",
-    "float8_ops",
-    "int2_ops",
-    "int4_ops",
-    "int8_ops",
-    "interval_ops",
-    "name_ops",
-    "numeric_ops",
-    "oid_ops",
-    "text_ops",
-    "text_pattern_ops",
-    "time_ops",
-    "timestamp_ops",
-    "timestamptz_ops",
-    "uuid_ops",
-    "varchar_ops",
-    "varchar_pattern_ops",
-];
 
 /// Parses an expression of a descriptor.
 pub(super) fn parse_stored(text: &str) -> Result<ast::Expr> {
@@ -106,7 +82,9 @@ impl Analyzer<'_> {
         let mut analyzer = Analyzer::new(info, self.snapshot, Vec::new());
         (analyzer.home, analyzer.is_new_definition) = (Some(table.database), is_new);
         analyzer.keeps_padding = matches!(place, INDEX_EXPRESSION | INDEX_PREDICATE);
-        let mut typed = analyzer.expr(&mut stored_scope(table), e, Clause::Plain(place))?;
+        analyzer.keeps_released_results = true;
+        let mut typed = analyzer
+            .as_stored(e, |it, e| it.expr(&mut stored_scope(table), e, Clause::Plain(place)))?;
         analyzer.gate_syntax(|visitor| e.clone().visit(visitor))?;
         typed.expr.rewrite(&mut |part| {
             if let Some(time) = literal_time(part, info.env) {
@@ -132,7 +110,7 @@ impl Analyzer<'_> {
             return Ok(typed);
         }
         let mut own = self.info.env.clone();
-        own.dialect = neutral.dialect;
+        own.set_dialect(neutral.dialect);
         if self.expression_under(own, table, e, place, is_new)?.expr == typed.expr {
             return Ok(typed);
         }
@@ -320,7 +298,7 @@ impl Analyzer<'_> {
         check_key_type(ty).map_err(|error| error.with_position(position))?;
         let operator_class = part.operator_class.as_ref().map(|class| class.value.clone());
         if let Some(class) =
-            operator_class.as_deref().filter(|class| !OPERATOR_CLASSES.contains(class))
+            operator_class.as_deref().filter(|class| !operator_class::exists(class))
         {
             let message =
                 format!("operator class \"{class}\" does not exist for access method \"btree\"");
@@ -374,11 +352,16 @@ fn boolean_tests(key: &[Expr], predicate: &[Expr]) -> Vec<(Expr, Vec<Expr>)> {
 }
 
 fn check_key_type(ty: SqlType) -> Result<()> {
-    if is_key_type(ty) && ty != SqlType::Record {
+    if is_key_type(ty) {
         return Ok(());
     }
-    Err(SqlError::unsupported(format!("a value of type {ty} in an index key"))
-        .with_hint("Index an expression of a scalar type, such as (data ->> 'name')."))
+    let message =
+        format!("data type {ty} has no default operator class for access method \"btree\"");
+    let error = match ty.has_order() {
+        true => SqlError::unsupported(format!("a value of type {ty} in an index key")),
+        false => SqlError::new(SqlState::UNDEFINED_OBJECT, message),
+    };
+    Err(error.with_hint("Index an expression of a scalar type, such as (data ->> 'name')."))
 }
 
 /// Applies the index hint of a table in FROM.
@@ -445,7 +428,7 @@ pub fn add_index(
         (Analyzer::new(info, catalog, Vec::new()), Arc::new(table.clone()));
     let mut def = def.clone();
     for e in def.columns.iter_mut().map(|it| &mut it.expr).chain(&mut def.predicate) {
-        *e = with_qualified_types(info, catalog, table.database, e)?;
+        *e = with_mark(info, with_qualified_types(info, catalog, table.database, e)?);
     }
     let max = info.limits.index_columns;
     if def.columns.len() + def.stored.len() > max {
@@ -475,7 +458,7 @@ pub fn add_index(
         Some(name) if is_taken(&name.value) => return Err(duplicate_relation(&name.value)),
         Some(name) => name.value.clone(),
         None => {
-            let parts = def.columns.iter().map(|part| match &part.expr {
+            let parts = def.columns.iter().map(|part| match dialect_mark::split(&part.expr).1 {
                 ast::Expr::Column(column) => column.column().as_str(),
                 ast::Expr::Function(call) => call.name.last().as_str(),
                 _ => "expr",

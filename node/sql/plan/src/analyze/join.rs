@@ -224,7 +224,11 @@ impl Analyzer<'_> {
         }
         let spec = match left.spec == right.spec {
             true => left.spec,
-            false => TypeSpec::plain(common_type("JOIN/USING", &[left.ty(), right.ty()])?),
+            false => TypeSpec::plain(common_type(
+                "JOIN/USING",
+                &[left.ty(), right.ty()],
+                self.semantics(),
+            )?),
         };
         self.views.widened_columns += usize::from(spec.ty != left.ty());
         let right = self.coerce(right, spec, CastContext::Implicit)?;

@@ -5,7 +5,9 @@
 //! scopes: its own, and those of its outer queries. A reference to an outer column makes every
 //! subquery in between correlated.
 
+mod aggregate;
 mod alter;
+mod array;
 mod bindings;
 mod call;
 mod change;
@@ -18,6 +20,7 @@ mod constraint;
 mod context;
 mod conversion;
 mod create_view;
+mod dialect;
 mod early_needs;
 mod effects;
 mod enums;
@@ -37,7 +40,9 @@ mod mutability;
 mod names;
 mod needs;
 mod objects;
+mod operator;
 mod output;
+mod output_name;
 mod partition;
 mod planning;
 mod query;
@@ -63,6 +68,7 @@ mod write;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use self::version_gate::is_finalized;
 pub use alter::{
     TableDraft, draft_alteration, not_valid_error, rename_index, undefined_constraint,
     validate_constraint,
@@ -72,9 +78,10 @@ pub use comment::{Commented, commented};
 pub use constraint::{add_constraint, check_referenced, dependent_keys};
 pub use context::{AnalysisContext, ListStores, Params, SystemSchema};
 pub use conversion::statement_env;
+use crdb_settings::Dialect;
 use crdb_sql_catalog::acl::SELECT;
 use crdb_sql_catalog::{CatalogData, PlanNeeds, ResolvedTable, RunAs, TableUse};
-use crdb_sql_expr::{EvalCtx, Expr, SortKey};
+use crdb_sql_expr::{EvalCtx, KeyOrder};
 use crdb_sqlfront::ast;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 pub use create_view::{new_condition, new_view};
@@ -105,7 +112,7 @@ use self::raw::{Raw, Typed, lower};
 use self::scope::{
     Clause, Cte, OuterQuery, Place, Scope, ScopeColumn, find_column, undefined_column,
 };
-use self::types::coerce;
+use self::types::{check_ordered, coerce};
 use self::view::{Expansion, view_write_error};
 use crate::logical::{ColumnId, ColumnIds, SharedQuery, Slot};
 use crate::physical::{Column, ParameterUse, PlanTables, StagedPart, StatementPlan};
@@ -123,6 +130,10 @@ pub struct Analyzed {
 pub(crate) struct Analyzer<'a> {
     info: AnalysisContext<'a>,
     snapshot: &'a CatalogData,
+    /// The dialect of the text that is being analyzed, which may be a stored one.
+    dialect: Dialect,
+    /// Whether its functions have to give the results of release 0.1-10, even the wrong ones.
+    keeps_released_results: bool,
     params: Vec<Option<SqlType>>,
     outer_queries: Vec<OuterQuery>,
     ctes: Vec<HashMap<String, Cte>>,
@@ -200,6 +211,8 @@ impl<'a> Analyzer<'a> {
         Self {
             info,
             snapshot,
+            dialect: info.env.dialect,
+            keeps_released_results: !is_finalized(info),
             params,
             outer_queries: Vec::new(),
             ctes: Vec::new(),
@@ -465,17 +478,20 @@ impl<'a> Analyzer<'a> {
         if let Some(value) = self.bind_literal(&typed, to.ty)? {
             return Ok(value);
         }
-        coerce(&mut self.params, &self.info.env.format, typed, to, context)
+        let format = self.format();
+        coerce(&mut self.params, &format, typed, to, context)
     }
 
-    /// Returns the position of NULL in a sort key. By default it is the smallest value in
-    /// CockroachDB's dialect, and the largest in PostgreSQL's.
-    fn nulls_first(&self, key: &ast::OrderBy) -> bool {
-        key.nulls_first.unwrap_or(key.descending == self.info.env.dialect.rules().sorts_null_last)
-    }
-
-    fn sort_key(&self, key: &ast::OrderBy, expr: Expr) -> SortKey {
-        SortKey { expr, descending: key.descending, nulls_first: self.nulls_first(key) }
+    /// Returns the order of a sort key of type `ty`.
+    fn key_order(&self, key: &ast::OrderBy, ty: SqlType) -> Result<KeyOrder> {
+        check_ordered(ty, "ordering").map_err(|error| error.with_position(key.expr.pos().0))?;
+        let nulls_first =
+            key.nulls_first.unwrap_or(key.descending == self.dialect.rules().sorts_null_last);
+        Ok(KeyOrder {
+            descending: key.descending,
+            nulls_first,
+            semantics: self.semantics().for_order_of(ty),
+        })
     }
 
     fn coerce_implicit(&mut self, typed: Typed, to: SqlType) -> Result<Raw> {

@@ -22,13 +22,15 @@ fn is_mutable_operation<U>(table: &TableDesc, e: &Expr<U>) -> bool {
             let reads_settings = |arg: &Arg| matches!(arg, Arg::Any | Arg::T(SqlType::TimestampTz));
             function.0.volatile
                 || function.0.stable
-                || function.0.name != "timezone" && function.0.args.iter().any(reads_settings)
+                || !matches!(function.0.name, "timezone" | "date_bin")
+                    && function.0.args.iter().any(reads_settings)
         }
         Expr::Binary(op, ..) => has_zone(op.left) != has_zone(op.right),
         Expr::Cast { expr, from, to, .. } => {
-            let (from, to) = (element(*from), element(to.ty));
+            let (from, to) = (from.element(), to.ty.element());
             let is_text = |ty: SqlType| ty.is_string() || ty == SqlType::Unknown;
             has_zone(from) != has_zone(to)
+                || to == SqlType::TimeTz && from != to
                 || is_text(from) && has_mutable_input(to)
                 || is_text(to) && has_mutable_output(from)
                 || is_text(to) && from == SqlType::Record && has_mutable_text(table, expr)
@@ -36,10 +38,6 @@ fn is_mutable_operation<U>(table: &TableDesc, e: &Expr<U>) -> bool {
         Expr::Unplanned(..) => true,
         _ => false,
     }
-}
-
-fn element(ty: SqlType) -> SqlType {
-    if let SqlType::Array(element) = ty { *element } else { ty }
 }
 
 fn has_mutable_input(ty: SqlType) -> bool {
@@ -58,7 +56,9 @@ fn has_mutable_text<U>(table: &TableDesc, e: &Expr<U>) -> bool {
     if let Expr::Const(value) = e {
         return is_mutable_as_text(value);
     }
-    if let Some(ty) = declared_type(table, e).map(element).filter(|ty| *ty != SqlType::Record) {
+    if let Some(ty) =
+        declared_type(table, e).map(SqlType::element).filter(|ty| *ty != SqlType::Record)
+    {
         return has_mutable_output(ty);
     }
     // Records and polymorphic results are made of their operands.
@@ -77,6 +77,9 @@ fn is_mutable_as_text(value: &Datum) -> bool {
         | Datum::Decimal(_)
         | Datum::Text(_)
         | Datum::Uuid(_)
+        | Datum::Inet(_)
+        | Datum::Bits(_)
+        | Datum::JsonText(_)
         | Datum::Json(_) => false,
         _ => true,
     }
@@ -90,6 +93,7 @@ fn declared_type<U>(table: &TableDesc, e: &Expr<U>) -> Option<SqlType> {
         Expr::Binary(op, ..) => Some(op.result),
         Expr::Call(function, _) => match function.0.ret {
             Ret::T(ty) => Some(ty),
+            Ret::Integer => Some(SqlType::Int8),
             Ret::Elem | Ret::Arr => None,
         },
         Expr::Compare(..)

@@ -9,7 +9,7 @@
 
 use std::collections::HashSet;
 
-use crdb_sql_expr::{Expr, SortKey};
+use crdb_sql_expr::{Expr, KeyOrder, SortKey};
 use crdb_sqlfront::ast;
 use crdb_value::{Datum, Result, SqlError, SqlState};
 
@@ -25,8 +25,8 @@ pub(super) struct SelectList {
     items: usize,
     pub(super) is_distinct: bool,
     pub(super) distinct_on: Vec<usize>,
-    /// The sort keys, each with whether it is descending and whether NULL comes first.
-    pub(super) sort: Vec<(usize, bool, bool)>,
+    /// The sort keys, each with its order.
+    pub(super) sort: Vec<(usize, KeyOrder)>,
 }
 
 impl SelectList {
@@ -87,9 +87,7 @@ impl Analyzer<'_> {
         if list.is_distinct {
             plan = plan.then(Op::Distinct((0..list.items).map(column).collect::<Result<_>>()?));
         }
-        let key = |(at, descending, nulls_first)| {
-            Ok(SortKey { expr: column(at)?, descending, nulls_first })
-        };
+        let key = |(at, order)| Ok(SortKey { expr: column(at)?, order });
         plan = plan.then(Op::Sort(list.sort.iter().copied().map(key).collect::<Result<_>>()?));
         if !list.distinct_on.is_empty() {
             plan = plan.then(Op::Distinct(

@@ -1,7 +1,7 @@
 //! Analysis of queries: VALUES, set operations, and the outer ORDER BY and LIMIT.
 
 use crdb_sql_catalog::acl::UPDATE;
-use crdb_sql_expr::Expr;
+use crdb_sql_expr::{Expr, SortKey};
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
@@ -176,7 +176,11 @@ impl Analyzer<'_> {
         for i in 0..width {
             let types: Vec<SqlType> = rows.iter().filter_map(|r| r.get(i)).map(Typed::ty).collect();
             let unknown = types.iter().all(|ty| *ty == SqlType::Unknown);
-            let ty = if unknown { SqlType::Unknown } else { common_type("VALUES", &types)? };
+            let ty = if unknown {
+                SqlType::Unknown
+            } else {
+                common_type("VALUES", &types, self.semantics())?
+            };
             columns.push(Column::new(format!("column{}", i + 1), ty));
         }
         let mut exprs = Vec::with_capacity(rows.len());
@@ -219,7 +223,10 @@ impl Analyzer<'_> {
         }
         let mut types = Vec::new();
         for (l, r) in left.columns.iter().zip(&right.columns) {
-            types.push(common_type(name, &[l.ty, r.ty]).map_err(|e| e.with_position(pos.0))?);
+            types.push(
+                common_type(name, &[l.ty, r.ty], self.semantics())
+                    .map_err(|e| e.with_position(pos.0))?,
+            );
         }
         let columns = left
             .columns
@@ -285,14 +292,16 @@ impl Analyzer<'_> {
         let mut keys = Vec::new();
         for key in order_by {
             let at = output_position(&key.expr, &relation.columns)?;
-            let Some(id) = at.and_then(|at| relation.plan.columns.get(at)) else {
+            let Some((id, column)) =
+                at.and_then(|at| relation.plan.columns.get(at).zip(relation.columns.get(at)))
+            else {
                 return Err(SqlError::new(
                     SqlState::FEATURE_NOT_SUPPORTED,
                     "ORDER BY on the result of a set operation or VALUES must name an output column",
                 )
                 .with_position(key.expr.pos().0));
             };
-            keys.push(self.sort_key(key, Expr::Column(*id)));
+            keys.push(SortKey { expr: Expr::Column(*id), order: self.key_order(key, column.ty)? });
         }
         relation.plan.node = relation.plan.node.then(Op::Sort(keys));
         Ok(relation)

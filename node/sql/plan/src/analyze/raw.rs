@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use crdb_sql_expr::func::agg::AggKind;
-use crdb_sql_expr::{AggCall, Expr, SortKey, SrfKind, srf_not_allowed};
+use crdb_sql_expr::{AggCall, Expr, KeyOrder, SortKey, SrfKind, srf_not_allowed};
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use crate::logical::{ColumnId, Subplan};
@@ -38,8 +38,8 @@ pub(crate) struct Aggregate {
     pub(super) arg_type: SqlType,
     pub(super) result: SqlType,
     pub(super) distinct: bool,
-    /// `(descending, nulls_first)` for each ORDER BY key.
-    pub(super) order: Vec<(bool, bool)>,
+    /// The order of each ORDER BY key.
+    pub(super) order: Vec<KeyOrder>,
     pub(super) filtered: bool,
 }
 
@@ -62,8 +62,8 @@ impl Aggregate {
 pub(crate) struct WindowCall {
     pub(super) function: WindowFunction,
     pub(super) partitioning: usize,
-    /// `(descending, nulls_first)` for each key.
-    pub(super) order: Vec<(bool, bool)>,
+    /// The order of each key.
+    pub(super) order: Vec<KeyOrder>,
     pub(super) filtered: bool,
     pub(super) frame: Frame,
 }
@@ -78,10 +78,9 @@ impl WindowCall {
 }
 
 /// Removes one sort key from the end of `operands` for each entry of `order`.
-fn split_sort_keys(operands: &mut Vec<Expr>, order: Vec<(bool, bool)>) -> Vec<SortKey> {
+fn split_sort_keys(operands: &mut Vec<Expr>, order: Vec<KeyOrder>) -> Vec<SortKey> {
     let keys = operands.split_off(operands.len().saturating_sub(order.len()));
-    let key = |(expr, (descending, nulls_first))| SortKey { expr, descending, nulls_first };
-    keys.into_iter().zip(order).map(key).collect()
+    keys.into_iter().zip(order).map(|(expr, order)| SortKey { expr, order }).collect()
 }
 
 /// A subquery. Its operands are the left side of an ANY or ALL comparison.
@@ -221,8 +220,8 @@ pub(super) fn lower(raw: Raw) -> Result<Expr> {
         }
         Raw::Record(fields, items) => Expr::Record(fields, lower_all(items)?),
         Raw::Coalesce(items) => Expr::Coalesce(lower_all(items)?),
-        Raw::Cast { expr, from, to, explicit } => {
-            Expr::Cast { expr: one(expr)?, from, to, explicit }
+        Raw::Cast { expr, from, to, explicit, semantics } => {
+            Expr::Cast { expr: one(expr)?, from, to, explicit, semantics }
         }
         Raw::Array { elem, items } => Expr::Array { elem, items: lower_all(items)? },
         Raw::Subscript(array, index) => Expr::Subscript(one(array)?, one(index)?),

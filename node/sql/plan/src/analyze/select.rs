@@ -6,12 +6,13 @@ use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::bindings::{record_pos, wildcard_pos};
-use super::call::function_name;
 use super::grouping_sets::GroupBy;
 use super::output::SelectList;
+use super::output_name::output_name;
 use super::query::output_position;
 use super::raw::{Raw, Typed, Unplanned, has_aggregate, has_effects, lower_all, needs_apply};
 use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn};
+use super::types::check_ordered;
 use super::window::define_windows;
 use crate::logical::{Node, Op};
 use crate::physical::Column;
@@ -105,8 +106,9 @@ impl Analyzer<'_> {
             match item {
                 ast::SelectItem::Expr { expr, alias } => {
                     let typed = self.expr(scope, expr, SELECT)?;
-                    let name =
-                        alias.as_ref().map_or_else(|| output_name(expr), |a| a.value.clone());
+                    let name = alias
+                        .as_ref()
+                        .map_or_else(|| output_name(expr, self.dialect), |a| a.value.clone());
                     items.push(make_item(scope, typed, name));
                 }
                 ast::SelectItem::Wildcard(pos) => {
@@ -293,18 +295,20 @@ impl Analyzer<'_> {
         list: &mut SelectList,
     ) -> Result<()> {
         for key in order_by {
-            let at = match output_position(&key.expr, columns)? {
+            let (at, ty) = match output_position(&key.expr, columns)? {
                 Some(at) => {
                     check_unambiguous(&key.expr, columns, &list.exprs, at)?;
-                    at
+                    (at, columns.get(at).map_or(SqlType::Unknown, |it| it.ty))
                 }
                 None if matches!(key.expr, ast::Expr::Literal(..)) => {
                     return Err(SqlError::syntax("non-integer constant in ORDER BY")
                         .with_position(key.expr.pos().0));
                 }
-                None => list.position_of(
-                    self.expr(scope, &key.expr, Clause::WithAggregates("ORDER BY"))?.expr,
-                ),
+                None => {
+                    let Typed { expr, spec } =
+                        self.expr(scope, &key.expr, Clause::WithAggregates("ORDER BY"))?;
+                    (list.position_of(expr), spec.ty)
+                }
             };
             if list.is_distinct && at >= columns.len() {
                 return Err(SqlError::new(
@@ -313,8 +317,12 @@ impl Analyzer<'_> {
                 )
                 .with_position(key.expr.pos().0));
             }
-            list.sort.push((at, key.descending, self.nulls_first(key)));
+            list.sort.push((at, self.key_order(key, ty)?));
         }
+        columns
+            .iter()
+            .filter(|_| list.is_distinct)
+            .try_for_each(|it| check_ordered(it.ty, "equality"))?;
         Ok(())
     }
 }
@@ -359,48 +367,4 @@ fn result_column(name: String, typed: &Typed, source: Option<&ScopeColumn>) -> C
         (column.table_oid, column.attribute) = (table.oid(), i16::try_from(number).unwrap_or(0));
     }
     column
-}
-
-/// Returns PostgreSQL's default name for an output column without an alias.
-pub(super) fn output_name(e: &ast::Expr) -> String {
-    match e {
-        // A cast of a literal, a cast or a CASE is named after its type.
-        ast::Expr::Cast { expr, ty, .. } if !keeps_name(expr) => ty.name.last().value.clone(),
-        ast::Expr::Column(reference) => reference.column().value.clone(),
-        ast::Expr::Function(call) => {
-            let name = function_name(&call.name);
-            name.rsplit('.').next().unwrap_or(&name).to_owned()
-        }
-        ast::Expr::Cast { expr, .. } => output_name(expr),
-        ast::Expr::Case { otherwise, .. } => match otherwise.as_deref() {
-            Some(otherwise) if keeps_name(otherwise) => output_name(otherwise),
-            _ => "case".to_owned(),
-        },
-        ast::Expr::Array(..) | ast::Expr::ArraySubquery(..) => "array".to_owned(),
-        ast::Expr::Exists { .. } => "exists".to_owned(),
-        ast::Expr::Literal(ast::Literal::Bool(_), _) => "bool".to_owned(),
-        ast::Expr::Collate { expr, .. } | ast::Expr::Subscript { expr, .. } => output_name(expr),
-        ast::Expr::AtTimeZone { .. } => "timezone".to_owned(),
-        ast::Expr::Field { field, .. } => field.value.clone(),
-        ast::Expr::Row(..) => "row".to_owned(),
-        ast::Expr::Subquery(query, _) => match &query.body {
-            ast::QueryBody::Select(select) => match select.items.first() {
-                Some(ast::SelectItem::Expr { alias: Some(alias), .. }) => alias.value.clone(),
-                Some(ast::SelectItem::Expr { expr, alias: None }) => output_name(expr),
-                _ => "?column?".to_owned(),
-            },
-            _ => "?column?".to_owned(),
-        },
-        _ => "?column?".to_owned(),
-    }
-}
-
-/// Whether an expression keeps its column name when it is cast.
-fn keeps_name(e: &ast::Expr) -> bool {
-    match e {
-        ast::Expr::Cast { expr, .. } => keeps_name(expr),
-        ast::Expr::Case { otherwise, .. } => otherwise.as_deref().is_some_and(keeps_name),
-        ast::Expr::Literal(..) => false,
-        other => output_name(other) != "?column?",
-    }
 }

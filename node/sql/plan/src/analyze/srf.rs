@@ -1,16 +1,16 @@
 //! Analysis of set-returning functions.
 //!
-//! A function with several output columns becomes a record, whose fields are single-column calls
-//! that run in lockstep.
+//! Series and `unnest` are streamed. Any other returns its rows as an array, which is then
+//! unnested. The few that are defined here as several columns run one call for each in lockstep.
 
-use crdb_sql_expr::func::{Builtin, array_at};
+use crdb_sql_expr::func::{Arg, Builtin, Call, array_at, call_error, overload, resolve};
 use crdb_sql_expr::{FuncRef, SrfKind};
-use crdb_sqlfront::RESERVED;
+use crdb_sqlfront::{RESERVED, ast};
 use crdb_value::cast::CastContext;
-use crdb_value::{Category, Datum, Result, SqlType, TypeSpec};
+use crdb_value::{Datum, Fields, Result, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::call::undefined;
+use super::call::{function_name, needless_definitions_error, undefined};
 use super::composite::integer;
 use super::raw::{Raw, Typed, Unplanned};
 use super::types::common_type;
@@ -32,89 +32,55 @@ fn option_parts(args: &[Datum], part: fn(&str) -> Option<&str>) -> Datum {
 }
 
 impl Analyzer<'_> {
-    /// Resolves a call of a scalar or set-returning function.
-    pub(super) fn resolve_call(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+    /// Resolves a call of a scalar or set-returning function. `defined` are the columns that the
+    /// query defines for its result.
+    pub(super) fn resolve_call(
+        &mut self,
+        call: &ast::FunctionCall,
+        args: Vec<Typed>,
+        defined: Option<Fields>,
+    ) -> Result<Typed> {
+        let name = &*function_name(&call.name);
+        let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
+        if call.is_variadic || !call.names.is_empty() || defined.is_some() {
+            let names = Vec::from_iter(call.names.iter().map(ast::Ident::as_str));
+            let described = Call {
+                names: &names,
+                is_variadic: call.is_variadic,
+                ..self.plain_call(name, &types)
+            };
+            return match name {
+                "unnest" | "generate_series" if defined.is_some() => {
+                    Err(needless_definitions_error())
+                }
+                _ => self.bind_call(resolve(described)?, args, (call.is_variadic, defined)),
+            };
+        }
         if let Some(columns) = columns(name, &args) {
-            let mut fields = Vec::new();
-            for (column, kind, args) in columns {
-                fields.push((column.to_owned(), self.call_srf(name, kind, args)?));
-            }
+            let column = |(column, name, args): (&str, _, _)| {
+                Ok((column.to_owned(), self.call_named(name, args)?))
+            };
+            let fields = columns.into_iter().map(column).collect::<Result<_>>()?;
             return self.record(fields);
         }
-        let first = args.first().map_or(SqlType::Unknown, Typed::ty);
-        let result = match srf_kind(name) {
-            Some(kind) => self.call_srf(name, kind, args)?,
-            None => self.call_function(name, args)?,
-        };
-        match name {
-            "generate_subscripts" | "array_lower" | "array_upper" | "array_position" => {
-                self.rebase_subscript(first, result, -1)
-            }
+        let result = self.call_named(name, args)?;
+        match (name, types.first()) {
+            (
+                "generate_subscripts" | "array_lower" | "array_upper" | "array_position",
+                Some(first),
+            ) => self.rebase_subscript(*first, result, -1),
             _ => Ok(result),
         }
     }
 
-    /// Resolves the overload of a set-returning function, and coerces its arguments.
-    fn call_srf(&mut self, name: &str, kind: SrfKind, args: Vec<Typed>) -> Result<Typed> {
+    fn call_named(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
         let types: Vec<SqlType> = args.iter().map(|arg| arg.ty().vector_as_array()).collect();
-        let no = || undefined(name, &types);
-        let (kind, takes, result): (SrfKind, Vec<SqlType>, SqlType) = match kind {
-            SrfKind::Series => {
-                // A numeric step affects the element type of the series, but an interval step does
-                // not.
-                let numbers = types.iter().filter(|ty| ty.category() != Category::Timespan);
-                let numbers: Vec<SqlType> = numbers.copied().collect();
-                numbers.get(1).ok_or_else(no)?;
-                let first = common_type("generate_series", &numbers)?;
-                match (first, types.len()) {
-                    (t, 2 | 3) if t.is_int() || t == SqlType::Text => {
-                        (kind, vec![SqlType::Int8; types.len()], SqlType::Int8)
-                    }
-                    (SqlType::Numeric, 2 | 3) => {
-                        (SrfKind::SeriesNumeric, vec![first; types.len()], first)
-                    }
-                    (SqlType::Timestamp | SqlType::Date, 3) => (
-                        SrfKind::SeriesTimestamp,
-                        vec![SqlType::Timestamp, SqlType::Timestamp, SqlType::Interval],
-                        SqlType::Timestamp,
-                    ),
-                    (SqlType::TimestampTz, 3) => {
-                        (SrfKind::SeriesTimestampTz, vec![first, first, SqlType::Interval], first)
-                    }
-                    _ => return Err(no()),
-                }
-            }
-            SrfKind::Unnest => match types.as_slice() {
-                [SqlType::Array(elem)] => (kind, types.clone(), **elem),
-                _ => return Err(no()),
-            },
-            SrfKind::Subscripts => match types.as_slice() {
-                [array @ SqlType::Array(_), _] => {
-                    (kind, vec![*array, SqlType::Int8], SqlType::Int8)
-                }
-                _ => return Err(no()),
-            },
-            SrfKind::RegexpMatches => match types.len() {
-                count @ (2 | 3) => {
-                    (kind, vec![SqlType::Text; count], SqlType::Array(&SqlType::Text))
-                }
-                _ => return Err(no()),
-            },
-            SrfKind::RegexpSplit => match types.len() {
-                count @ (2 | 3) => (kind, vec![SqlType::Text; count], SqlType::Text),
-                _ => return Err(no()),
-            },
-            SrfKind::JsonElements | SrfKind::JsonValues => {
-                (kind, vec![SqlType::Jsonb], SqlType::Jsonb)
-            }
-            SrfKind::JsonElementsText | SrfKind::JsonKeys | SrfKind::JsonValuesText => {
-                (kind, vec![SqlType::Jsonb], SqlType::Text)
-            }
-            _ => return Err(no()),
+        let (kind, takes, result) = match (name, types.as_slice()) {
+            ("generate_series", _) => self.series(&types)?,
+            ("unnest", [SqlType::Array(elem)]) => (SrfKind::Unnest, types.clone(), **elem),
+            ("unnest", _) => return Err(undefined(name, &types)),
+            _ => return self.call_function(name, args),
         };
-        if takes.len() != args.len() {
-            return Err(no());
-        }
         let args = args
             .into_iter()
             .zip(takes)
@@ -122,41 +88,59 @@ impl Analyzer<'_> {
             .collect::<Result<_>>()?;
         Ok(Typed::new(Raw::Unplanned(Unplanned::Set(kind), args), result))
     }
-}
 
-/// Looks up a set-returning function by name.
-fn srf_kind(name: &str) -> Option<SrfKind> {
-    Some(match name {
-        "generate_series" => SrfKind::Series,
-        "unnest" => SrfKind::Unnest,
-        "generate_subscripts" => SrfKind::Subscripts,
-        "regexp_matches" => SrfKind::RegexpMatches,
-        "regexp_split_to_table" => SrfKind::RegexpSplit,
-        "jsonb_array_elements" | "json_array_elements" => SrfKind::JsonElements,
-        "jsonb_array_elements_text" | "json_array_elements_text" => SrfKind::JsonElementsText,
-        "jsonb_object_keys" | "json_object_keys" => SrfKind::JsonKeys,
-        _ => return None,
-    })
+    /// Chooses the overload of `generate_series`. Returns it with its argument and result types.
+    fn series(&self, types: &[SqlType]) -> Result<(SrfKind, Vec<SqlType>, SqlType)> {
+        use SqlType::{Date, Int4, Int8, Interval, Numeric, Text, Timestamp, TimestampTz};
+        const NAME: &str = "generate_series";
+        let params = |ty: SqlType| match ty.is_number() {
+            true => vec![ty; types.len().clamp(2, 3)],
+            false => vec![ty, ty, Interval],
+        };
+        let ty = if self.has_postgres_overloads() {
+            let results = [Int4, Int8, Numeric, Timestamp, TimestampTz];
+            let all = results.map(|ty| Vec::from_iter(params(ty).into_iter().map(Arg::T)));
+            let choice = overload::choose(&all.each_ref().map(Vec::as_slice), types);
+            results
+                .get(choice.map_err(|why| call_error(why, NAME, types))?.at)
+                .copied()
+                .unwrap_or(Int4)
+        } else {
+            // A numeric step affects the type of the series, but an interval step does not.
+            let bounds = Vec::from_iter(types.iter().copied().filter(|ty| *ty != Interval));
+            bounds.get(1).ok_or_else(|| undefined(NAME, types))?;
+            match common_type(NAME, &bounds, self.semantics())? {
+                ty if ty.is_int() || ty == Text => Int8,
+                Date => Timestamp,
+                ty => ty,
+            }
+        };
+        let kind = match ty {
+            _ if params(ty).len() != types.len() => return Err(undefined(NAME, types)),
+            Int4 | Int8 => SrfKind::Series,
+            Numeric => SrfKind::SeriesNumeric,
+            Timestamp => SrfKind::SeriesTimestamp,
+            TimestampTz => SrfKind::SeriesTimestampTz,
+            _ => return Err(undefined(NAME, types)),
+        };
+        Ok((kind, params(ty), ty))
+    }
 }
 
 /// Splits a multi-column function into one call per column. Returns `None` for other functions.
-fn columns(name: &str, args: &[Typed]) -> Option<Vec<(&'static str, SrfKind, Vec<Typed>)>> {
-    let pairs =
-        |values| vec![("key", SrfKind::JsonKeys, args.to_vec()), ("value", values, args.to_vec())];
+fn columns(name: &str, args: &[Typed]) -> Option<Vec<(&'static str, &'static str, Vec<Typed>)>> {
     Some(match (name, args) {
         ("unnest", [_, _, ..]) => {
-            args.iter().map(|array| ("unnest", SrfKind::Unnest, vec![array.clone()])).collect()
+            args.iter().map(|array| ("unnest", "unnest", vec![array.clone()])).collect()
         }
-        ("jsonb_each" | "json_each", [_]) => pairs(SrfKind::JsonValues),
-        ("jsonb_each_text" | "json_each_text", [_]) => pairs(SrfKind::JsonValuesText),
         ("information_schema._pg_expandarray", [array]) => vec![
-            ("x", SrfKind::Unnest, vec![array.clone()]),
-            ("n", SrfKind::Subscripts, vec![array.clone(), integer(1)]),
+            ("x", "unnest", vec![array.clone()]),
+            ("n", "generate_subscripts", vec![array.clone(), integer(1)]),
         ],
         ("pg_options_to_table", [options]) if options.ty() == TEXTS => {
             let column = |name, part: &'static Builtin| {
-                let parts = Raw::Call(FuncRef(part), vec![options.expr.clone()]);
-                (name, SrfKind::Unnest, vec![Typed::new(parts, TEXTS)])
+                let parts = Raw::Call(FuncRef::new(part), vec![options.expr.clone()]);
+                (name, "unnest", vec![Typed::new(parts, TEXTS)])
             };
             vec![column("option_name", &OPTION_NAMES), column("option_value", &OPTION_VALUES)]
         }
@@ -165,7 +149,7 @@ fn columns(name: &str, args: &[Typed]) -> Option<Vec<(&'static str, SrfKind, Vec
             let column = |name, same: Option<&str>| {
                 let items = RESERVED.iter().map(|word| Datum::text(same.unwrap_or(word))).collect();
                 let array = Raw::Const(Datum::array(SqlType::Text, items));
-                (name, SrfKind::Unnest, vec![Typed::new(array, SqlType::Array(&SqlType::Text))])
+                (name, "unnest", vec![Typed::new(array, SqlType::Array(&SqlType::Text))])
             };
             vec![
                 column("word", None),

@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use crdb_sql_expr::func::op;
-use crdb_sql_expr::{CmpOp, Expr, FuncRef};
+use crdb_sql_expr::func::array::STACK_ROWS;
+use crdb_sql_expr::func::syntax::{POSTGRES_ORDER, POSTGRES_ORDER_OF_ELEMENTS};
+use crdb_sql_expr::func::{BinaryFn, Builtin, op};
+use crdb_sql_expr::{Binding, CmpOp, Expr, FuncRef};
 use crdb_sqlfront::ast;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
+use super::array::array_call;
 use super::expr::comparison;
 use super::raw::{Raw, Subquery, Typed, Unplanned, boolean};
 use super::scope::{Clause, OuterQuery, Relation, Scope};
@@ -129,10 +132,17 @@ impl Analyzer<'_> {
             ast::Expr::ArraySubquery(query, pos) => {
                 let nested = self.nested(scope, query, clause)?;
                 let elem = single_column(&nested, *pos)?;
-                let array = elem.array_of().ok_or_else(|| {
-                    SqlError::unsupported("multi-dimensional arrays").with_position(pos.0)
-                })?;
-                Ok(Typed::new(self.wrap(nested, SubqueryKind::Array(elem), Vec::new()), array))
+                let rows = self.wrap(nested, SubqueryKind::Array(elem), Vec::new());
+                if let Some(array) = elem.array_of() {
+                    return Ok(Typed::new(rows, array));
+                }
+                let SqlType::Array(_) = elem else {
+                    return Err(
+                        SqlError::unsupported(format!("an array of {elem}")).with_position(pos.0)
+                    );
+                };
+                self.gate("an array of several dimensions")?;
+                Ok(Typed::new(array_call(&STACK_ROWS, vec![rows], elem), elem))
             }
             ast::Expr::InSubquery { expr, query, negated, pos } => {
                 let test = self.quantified(scope, expr, CmpOp::Eq, query, false, *pos, clause)?;
@@ -208,10 +218,29 @@ impl Analyzer<'_> {
                 let array_ty = ty.array_of().ok_or_else(not_array)?;
                 let spec = TypeSpec::plain;
                 let context = crdb_value::cast::CastContext::Assignment;
-                let left = Box::new(self.coerce(left, spec(ty), context)?);
-                let array = Box::new(self.coerce(array, spec(array_ty), context)?);
+                let (left, array) = (
+                    self.coerce(left, spec(ty), context)?,
+                    self.coerce(array, spec(array_ty), context)?,
+                );
+                let left = Box::new(self.in_own_order(&POSTGRES_ORDER, (op, ty), left));
+                let array =
+                    Box::new(self.in_own_order(&POSTGRES_ORDER_OF_ELEMENTS, (op, ty), array));
                 Ok(boolean(Raw::Quantified { left, op, array, all: q.all }))
             }
+        }
+    }
+
+    /// Applies `convert` to an operand of ANY or ALL, which compare in the stored order, if `op`
+    /// would otherwise order values of type `ty` differently than the dialect does.
+    fn in_own_order(
+        &self,
+        convert: &'static Builtin,
+        (op, ty): (CmpOp, SqlType),
+        operand: Raw,
+    ) -> Raw {
+        match BinaryFn::postgres_order(op, ty).filter(|_| self.semantics().is_postgres()) {
+            Some(_) => Raw::Call(FuncRef::new(convert), vec![operand]),
+            None => operand,
         }
     }
 
@@ -240,7 +269,13 @@ impl Analyzer<'_> {
             self.coerce_implicit(text, SqlType::Text)?,
             self.coerce_implicit(patterns, SqlType::Array(&SqlType::Text))?,
         ];
-        Ok(boolean(Raw::Call(FuncRef(&op::MATCH_PATTERNS), args)))
+        Ok(boolean(Raw::Call(
+            FuncRef::bound(
+                &op::MATCH_PATTERNS,
+                Binding { semantics: self.semantics(), ..Binding::NONE },
+            ),
+            args,
+        )))
     }
 
     #[expect(clippy::too_many_arguments, reason = "the parts of one syntactic form")]
@@ -270,9 +305,10 @@ impl Analyzer<'_> {
         let Relation { plan, columns } = &nested.relation;
         for (l, (id, column)) in left.into_iter().zip(plan.columns.iter().zip(columns)) {
             let right = Typed::new(Raw::Column(*id), column.ty);
+            let ty = op::comparison_type(l.ty(), column.ty).unwrap_or(column.ty);
             let (l, r) = self.coerce_for_comparison(l, right, op.as_str(), pos)?;
-            left_exprs.push(l);
-            casts.push(r);
+            left_exprs.push(self.in_own_order(&POSTGRES_ORDER, (op, ty), l));
+            casts.push(self.in_own_order(&POSTGRES_ORDER, (op, ty), r));
         }
         nested.relation.plan = self.computed(nested.relation.plan.node, casts)?;
         Ok(self.wrap(nested, SubqueryKind::Quantified { op, all }, left_exprs))

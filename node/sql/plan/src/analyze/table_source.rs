@@ -168,7 +168,7 @@ impl<'a> Like<'a> {
         let Some(source) = &self.table else { return Ok(Vec::new()) };
         // Stored expressions must keep their meaning, whatever this session's time zone is.
         let mut env = self.info.neutral_env.clone();
-        env.dialect = self.info.env.dialect;
+        env.set_dialect(self.info.env.dialect);
         let info = AnalysisContext { env: &env, ..self.info };
         let add = |table: &mut TableDesc, constraint: TableConstraint| {
             let states = (IndexState::Public, Validity::Valid);

@@ -2,14 +2,18 @@
 
 use crdb_settings::Dialect;
 use crdb_sqlfront::ast;
-use crdb_value::cast::{CastContext, cast_context};
-use crdb_value::{Category, Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::cast::CastContext;
+use crdb_value::{
+    Category, Datum, FormatSettings, Interval, Result, Semantics, SqlError, SqlState, SqlType,
+    TypeSpec, interval,
+};
 
 use super::raw::{Raw, Typed};
 
 /// The types of PostgreSQL that are not implemented.
-const MISSING_TYPES: &str =
-    "timetz bit varbit inet geometry geography tsvector tsquery money xml box2d cidr macaddr point";
+const MISSING_TYPES: &str = "box box2d circle daterange geography geometry int4range int8range line lseg macaddr macaddr8 \
+     money numrange path pg_lsn point polygon regconfig regrole tid tsquery tsrange tstzrange \
+     tsvector xid xid8 xml";
 
 /// Finds a built-in type by its name.
 pub(super) fn built_in_type(name: &ast::Ident) -> Option<SqlType> {
@@ -43,16 +47,28 @@ pub(super) fn type_spec(
                 .with_hint("Store such values as STRING or BYTES for now."));
         }
         (_, "int" | "integer" | "serial") if dialect.rules().has_four_byte_int => SqlType::Int4,
-        _ => built_in_type(last).ok_or_else(unknown)?,
+        _ if dialect.rules().has_json_type => built_in_type(last).ok_or_else(unknown)?,
+        _ => built_in_type(last).ok_or_else(unknown)?.json_as_jsonb(),
     };
     if user.is_some() && name.modifiers != ast::TypeModifiers::None {
         let message = format!("type modifier is not allowed for type \"{}\"", last.value);
         return Err(SqlError::syntax(message).with_position(name.pos.0));
     }
+    let spec = with_modifiers(ty, name)?;
+    match name.array_depth {
+        0 => Ok(spec),
+        // As in PostgreSQL, a type does not fix the number of dimensions.
+        _ => spec.ty.array_of().map(|ty| TypeSpec { ty, ..spec }).ok_or_else(unknown),
+    }
+}
+
+fn with_modifiers(ty: SqlType, name: &ast::TypeName) -> Result<TypeSpec> {
     let mut spec = TypeSpec::plain(ty);
     match name.modifiers {
         ast::TypeModifiers::None => {}
-        ast::TypeModifiers::Length(length) if ty.is_string() => {
+        ast::TypeModifiers::Length(length)
+            if ty.is_string() || ty.category() == Category::BitString =>
+        {
             let length = i32::try_from(length).ok().filter(|n| (1..=10_485_760).contains(n));
             let length = length.ok_or_else(|| {
                 SqlError::new(
@@ -60,7 +76,11 @@ pub(super) fn type_spec(
                     format!("length for type {ty} must be between 1 and 10485760"),
                 )
             })?;
-            spec = TypeSpec::with_length(ty, length);
+            spec = if ty.is_string() {
+                TypeSpec::with_length(ty, length)
+            } else {
+                TypeSpec { ty, typmod: length }
+            };
         }
         ast::TypeModifiers::Precision(precision, scale) if ty == SqlType::Numeric => {
             let range = |what: &str| {
@@ -71,12 +91,23 @@ pub(super) fn type_spec(
             };
             let precision = i32::try_from(precision).ok().filter(|p| (1..=1000).contains(p));
             let precision = precision.ok_or_else(|| range("precision"))?;
+            if scale.is_some_and(|it| it.abs() <= 1000 && !(0..=precision.into()).contains(&it)) {
+                return Err(SqlError::unsupported(
+                    "a scale that is negative or above the precision",
+                ));
+            }
             let scale =
                 i32::try_from(scale.unwrap_or(0)).ok().filter(|s| (0..=precision).contains(s));
             spec = TypeSpec::numeric(precision, scale.ok_or_else(|| range("scale"))?);
         }
         ast::TypeModifiers::FractionalSeconds(digits) => {
             spec = TypeSpec::with_fraction(ty, i32::try_from(digits).map_or(6, |it| it.min(6)));
+        }
+        ast::TypeModifiers::IntervalFields(ref fields, digits)
+            if let Some(typmod) =
+                interval::typmod(fields, digits.map(|it| it.try_into().unwrap_or(6))) =>
+        {
+            spec.typmod = typmod;
         }
         ast::TypeModifiers::Length(_)
         | ast::TypeModifiers::Precision(..)
@@ -86,11 +117,17 @@ pub(super) fn type_spec(
                 .with_hint("Leave the modifier out."));
         }
     }
-    match name.array_depth {
-        0 => Ok(spec),
-        1 => spec.ty.array_of().map(|ty| TypeSpec { ty, ..spec }).ok_or_else(unknown),
-        _ => Err(SqlError::unsupported("multi-dimensional arrays").with_position(name.pos.0)),
+    Ok(spec)
+}
+
+/// Fails if values of a type cannot be compared. `kind` is that of the missing operator.
+pub(super) fn check_ordered(ty: SqlType, kind: &str) -> Result<()> {
+    if ty.has_order() {
+        return Ok(());
     }
+    let message = format!("could not identify an {kind} operator for type {ty}");
+    Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, message)
+        .with_hint("Cast the value to jsonb or text."))
 }
 
 /// Whether the text of a value, or of an array's elements, can mean another value in another
@@ -105,7 +142,7 @@ pub(super) fn has_session_input(ty: SqlType) -> bool {
 /// Whether a literal's meaning depends on the session or the time.
 fn is_session_dependent(ty: SqlType, text: &str) -> bool {
     match ty {
-        SqlType::TimestampTz | SqlType::Regclass => true,
+        SqlType::TimestampTz | SqlType::TimeTz | SqlType::Regclass => true,
         SqlType::Date | SqlType::Time | SqlType::Timestamp => {
             !text.trim_start().starts_with(|c: char| c.is_ascii_digit())
         }
@@ -136,12 +173,12 @@ pub(crate) fn coerce(
     context: CastContext,
 ) -> Result<Raw> {
     let explicit = context == CastContext::Explicit;
-    let from = typed.ty();
+    let (from, semantics) = (typed.ty(), format.semantics);
     let with_typmod = |expr: Raw| {
         if to.typmod < 0 || typed.spec == to {
             expr
         } else {
-            Raw::Cast { expr: Box::new(expr), from: to.ty, to, explicit }
+            cast_expr(expr, (to.ty, to), explicit, semantics)
         }
     };
     if from == SqlType::Unknown {
@@ -162,17 +199,24 @@ pub(crate) fn coerce(
             }
             Raw::Const(Datum::Null) => return Ok(Raw::Const(Datum::Null)),
             Raw::Const(Datum::Text(text)) if !is_session_dependent(to.ty, text) => {
-                let value = Datum::decode_text(to.ty, text, format)?;
+                let value = match to.ty {
+                    SqlType::Interval => Datum::Interval(Interval::parse_typed(
+                        text,
+                        to.typmod,
+                        semantics.is_postgres(),
+                    )?),
+                    ty => Datum::decode_text(ty, text, format)?,
+                };
                 return Ok(with_typmod(Raw::Const(value)));
             }
             _ if to.ty == SqlType::Text => return Ok(with_typmod(typed.expr)),
-            _ => return Ok(cast_expr(typed.expr, from, to, explicit)),
+            _ => return Ok(cast_expr(typed.expr, (from, to), explicit, semantics)),
         }
     }
     if from == to.ty || is_binary_coercible(from, to.ty) {
         return Ok(with_typmod(typed.expr));
     }
-    match cast_context(from, to.ty) {
+    match semantics.cast_context(from, to.ty) {
         Some(allowed) if allowed <= context => {}
         Some(_) | None if explicit => {
             return Err(crdb_value::cast::undefined_cast_error(from, to.ty));
@@ -192,11 +236,11 @@ pub(crate) fn coerce(
             return Ok(with_typmod(Raw::Const(value)));
         }
     }
-    Ok(cast_expr(typed.expr, from, to, explicit))
+    Ok(cast_expr(typed.expr, (from, to), explicit, semantics))
 }
 
 /// Returns the common type of several expressions, as for UNION, CASE, COALESCE and IN.
-pub(super) fn common_type(what: &str, types: &[SqlType]) -> Result<SqlType> {
+pub(super) fn common_type(what: &str, types: &[SqlType], semantics: Semantics) -> Result<SqlType> {
     let mut best = SqlType::Unknown;
     for ty in types.iter().copied().filter(|ty| *ty != SqlType::Unknown) {
         if best == SqlType::Unknown || best == ty {
@@ -209,14 +253,22 @@ pub(super) fn common_type(what: &str, types: &[SqlType]) -> Result<SqlType> {
                 format!("{what} types {best} and {ty} cannot be matched"),
             ));
         }
-        let forward = cast_context(best, ty) == Some(CastContext::Implicit);
-        let backward = cast_context(ty, best) == Some(CastContext::Implicit);
+        let forward = semantics.cast_context(best, ty) == Some(CastContext::Implicit);
+        let backward = semantics.cast_context(ty, best) == Some(CastContext::Implicit);
         match (forward, backward) {
             (true, false) => best = ty,
-            (true, true) if ty.is_preferred() && !best.is_preferred() => best = ty,
+            (true, true)
+                if ty.is_preferred() && !best.is_preferred() && !semantics.is_postgres() =>
+            {
+                best = ty
+            }
             (false, false) if best.category() != Category::Numeric => {
                 return Err(SqlError::new(
-                    SqlState::DATATYPE_MISMATCH,
+                    if semantics.is_postgres() {
+                        SqlState::CANNOT_COERCE
+                    } else {
+                        SqlState::DATATYPE_MISMATCH
+                    },
                     format!("{what} could not convert type {ty} to {best}"),
                 ));
             }
@@ -227,9 +279,20 @@ pub(super) fn common_type(what: &str, types: &[SqlType]) -> Result<SqlType> {
 }
 
 /// Wraps an expression in a cast, unless that would be a no-op.
-fn cast_expr(expr: Raw, from: SqlType, to: TypeSpec, explicit: bool) -> Raw {
+fn cast_expr(
+    expr: Raw,
+    (from, to): (SqlType, TypeSpec),
+    explicit: bool,
+    semantics: Semantics,
+) -> Raw {
     if from == to.ty && to.typmod < 0 {
         return expr;
     }
-    Raw::Cast { expr: Box::new(expr), from, to, explicit }
+    Raw::Cast {
+        expr: Box::new(expr),
+        from,
+        to,
+        explicit,
+        semantics: semantics.for_cast(from, to.ty),
+    }
 }

@@ -11,6 +11,7 @@ use crdb_value::system_names::CRDB_INTERNAL;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
+use super::context::AnalysisContext;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Scope, ScopeColumn};
 
@@ -23,6 +24,11 @@ const VIRTUAL_TABLES: &[&str] =
 const VIRTUAL_COLUMN: (&str, &str) = (CRDB_INTERNAL, "notices");
 /// The longest list of rows that 0.1-10 is known to analyze. A longer one can overflow its stack.
 const ROW_LIST_MAX: usize = 1000;
+
+/// Whether all nodes know release 0.2.
+pub(super) fn is_finalized(info: AnalysisContext<'_>) -> bool {
+    info.settings.get(CLUSTER_VERSION) >= Version::V0_2
+}
 
 /// Returns the text of a string constant.
 fn literal(value: &Typed) -> Option<&str> {
@@ -63,6 +69,15 @@ impl Visitor for NewSyntax {
                 let first = first.unwrap_or_default();
                 let is_found = begins(first, &["(SELECT ", "(WITH "]);
                 return self.note(is_found, "a list that begins with a subquery");
+            }
+            ast::Expr::Between { symmetric: true, .. } => {
+                return self.note(true, "BETWEEN SYMMETRIC");
+            }
+            ast::Expr::Literal(ast::Literal::BitString(_), _) => {
+                return self.note(true, "a bit string");
+            }
+            ast::Expr::Function(call) if call.is_variadic || !call.names.is_empty() => {
+                return self.note(true, "a named or VARIADIC argument");
             }
             ast::Expr::Function(call) if call.name.parts.len() == 1 => {
                 let is_found = match call.name.last().value.as_str() {

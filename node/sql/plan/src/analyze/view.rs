@@ -109,7 +109,7 @@ impl Analyzer<'_> {
     ) -> Result<T> {
         self.check_expansion(text)?;
         let mut env = self.info.env.clone();
-        env.dialect = text.dialect();
+        env.set_dialect(text.dialect());
         let mut inner = Analyzer {
             run_as,
             ..Analyzer::new(AnalysisContext { env: &env, ..self.info }, self.snapshot, Vec::new())

@@ -1,6 +1,7 @@
 //! Analysis of window functions and of the WINDOW clause.
 
-use crdb_sql_expr::func::agg;
+use crdb_sql_expr::func::{Call, agg};
+use crdb_sql_expr::{KeyOrder, semantics_of};
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
@@ -10,31 +11,31 @@ use super::call::undefined;
 use super::frame::windowing_error;
 use super::raw::{Raw, Typed, Unplanned, WindowCall, lower_all};
 use super::scope::{Clause, Scope};
-use super::types::common_type;
+use super::types::{check_ordered, common_type};
 use crate::logical::{Node, Op};
 use crate::physical::WindowFunction;
 
 /// A resolved call: the function, its argument types and its result type.
 type Signature = (WindowFunction, Vec<SqlType>, SqlType);
 
-fn resolve(name: &str, types: &[SqlType]) -> Result<Signature> {
+fn resolve(call: Call<'_>) -> Result<Signature> {
     use SqlType::{Float8, Int4, Int8, Unknown};
     use WindowFunction as F;
+    let Call { name, types, dialect, .. } = call;
     let Some(function) = F::named(name) else {
         if !agg::is_aggregate(name) {
-            crdb_sql_expr::func::resolve(name, types)?;
+            crdb_sql_expr::func::resolve(call)?;
             let message = format!(
                 "OVER specified, but {name} is not a window function nor an aggregate function"
             );
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
         }
-        let (kind, takes, result) =
-            agg::resolve(name, types).ok_or_else(|| undefined(name, types))?;
-        let arg_type = takes.first().copied().unwrap_or(Unknown);
-        return Ok((F::Aggregate { kind, arg_type, result }, takes, result));
+        let resolved = agg::resolve(name, types, dialect)?;
+        let (kind, arg_type, result) = (resolved.kind, resolved.value_type(), resolved.result);
+        return Ok((F::Aggregate { kind, arg_type, result }, resolved.args, result));
     };
     let is_count = |ty: &SqlType| ty.is_int() || *ty == Unknown;
-    let common = |types: &[SqlType]| common_type(name, types);
+    let common = |types: &[SqlType]| common_type(name, types, semantics_of(dialect));
     let (takes, result) = match (function, types) {
         (F::Ranking(_), []) => (Vec::new(), Int8),
         (F::PercentRank | F::CumeDist, []) => (Vec::new(), Float8),
@@ -58,7 +59,10 @@ fn check_clauses(call: &ast::FunctionCall, name: &str) -> Result<()> {
     let refused = [
         (call.distinct, "DISTINCT in a window function"),
         (!call.order_by.is_empty(), "ORDER BY in the arguments of a window function"),
-        (!call.within_group.is_empty(), "WITHIN GROUP"),
+        (
+            !call.within_group.is_empty() || agg::is_ordered_set(name),
+            "WITHIN GROUP in a window function",
+        ),
         (call.filter.is_some() && !agg::is_aggregate(name), "FILTER without an aggregate"),
     ];
     let refused = refused.into_iter().find(|(is_present, _)| *is_present);
@@ -98,8 +102,19 @@ impl Analyzer<'_> {
         let frame = spec.frame.as_ref().map(|it| self.frame(it, &order_types)).transpose()?;
         self.count_window_terms(before)?;
         // The default direction, so that an ORDER BY on the same columns needs no second sort.
-        let mut order = vec![(false, !self.info.env.dialect.rules().sorts_null_last); partitioning];
-        order.extend(spec.order_by.iter().map(|key| (key.descending, self.nulls_first(key))));
+        let mut order = Vec::new();
+        for ty in keys.iter().take(partitioning).map(Typed::ty) {
+            check_ordered(ty, "equality")?;
+            let nulls_first = !self.dialect.rules().sorts_null_last;
+            order.push(KeyOrder {
+                descending: false,
+                nulls_first,
+                semantics: self.semantics().for_order_of(ty),
+            });
+        }
+        for (key, ty) in spec.order_by.iter().zip(order_types) {
+            order.push(self.key_order(key, ty)?);
+        }
         operands.extend(keys.into_iter().map(|key| key.expr));
         if let Some(filter) = &call.filter {
             operands.push(self.condition(scope, filter, clause, "FILTER")?);
@@ -139,7 +154,7 @@ impl Analyzer<'_> {
             ast::FunctionArgs::Star => Vec::new(),
         };
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
-        let (function, takes, result) = resolve(name, &types)?;
+        let (function, takes, result) = resolve(self.plain_call(name, &types))?;
         // The type modifier of a record names its fields.
         let record = args.first().map(|arg| arg.spec).filter(|_| result == SqlType::Record);
         let args = args.into_iter().zip(takes);

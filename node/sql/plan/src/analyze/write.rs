@@ -16,7 +16,7 @@ use super::locality::default_region;
 use super::raw::{Raw, Typed, lower};
 use super::row_security::PolicyUse;
 use super::rules::Changes;
-use super::scope::{Clause, Relation, Scope, rename_scope, table_scope};
+use super::scope::{Clause, Relation, Scope, ScopeColumn, rename_scope, table_scope};
 use crate::logical::{ColumnId, Subplan};
 use crate::optimize::bind_to;
 use crate::physical::{Column, ColumnDefault, Conflict, InsertPlan, StatementPlan};
@@ -122,14 +122,14 @@ impl Analyzer<'_> {
         self.draws_freely = column.identity.is_some() || !column.is_public();
         let home = self.home;
         self.home = home.or(Some(table.database));
-        let typed = self.expr(
-            &mut Scope::default(),
-            &parse_stored(text)?,
-            Clause::Plain("DEFAULT expressions"),
-        );
+        let value = self.as_stored(&parse_stored(text)?, |this, e| {
+            let typed =
+                this.expr(&mut Scope::default(), e, Clause::Plain("DEFAULT expressions"))?;
+            this.assign(typed, column)
+        });
         self.default_sequences.clear();
         (self.draws_freely, self.home) = (false, home);
-        Ok(Some(self.assign(typed?, column)?))
+        value.map(Some)
     }
 
     fn plan_default(
@@ -334,11 +334,35 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         assignments: &[ast::Assignment],
     ) -> Result<Vec<(usize, Raw)>> {
-        let mut sets: Vec<(usize, Raw)> = Vec::new();
+        let (mut sets, mut in_parts) = (Vec::<(usize, Raw)>::new(), Vec::new());
         for ast::Assignment { target: names, value } in assignments {
             let (names, values) = match names {
                 ast::AssignmentTarget::Column(name) => {
                     (std::slice::from_ref(name), vec![self.assigned_value(scope, value)?])
+                }
+                ast::AssignmentTarget::Elements(name, subscripts) => {
+                    // Several assignments may change parts of one array.
+                    let at = target(table, name)?;
+                    let earlier =
+                        sets.extract_if(.., |it| it.0 == at && in_parts.contains(&at)).next();
+                    let is_own = |it: &&mut ScopeColumn| {
+                        it.origin.as_ref().is_some_and(|it| (it.0.id, it.1) == (table.id, at))
+                    };
+                    let column = scope
+                        .columns
+                        .iter_mut()
+                        .find(is_own)
+                        .ok_or_else(|| undefined_column(table, name))?;
+                    column.used = true;
+                    let array = Typed {
+                        expr: earlier.map_or(Raw::Column(column.id), |it| it.1),
+                        spec: column.spec,
+                    };
+                    in_parts.push(at);
+                    (
+                        std::slice::from_ref(name),
+                        vec![Some(self.assign_elements(scope, array, (subscripts, value))?)],
+                    )
                 }
                 ast::AssignmentTarget::Columns(names) => {
                     (names.as_slice(), self.assigned_row(scope, value, names.len())?)

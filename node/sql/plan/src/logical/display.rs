@@ -156,7 +156,7 @@ impl Printer {
     }
 
     fn keys(&self, keys: &[SortKey]) -> String {
-        list(keys, |key| self.expr(&key.expr) + if key.descending { " DESC" } else { "" })
+        list(keys, |key| self.expr(&key.expr) + if key.order.descending { " DESC" } else { "" })
     }
 
     fn exprs(&self, all: &[Expr]) -> String {

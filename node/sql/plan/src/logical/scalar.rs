@@ -162,6 +162,7 @@ fn is_infallible(e: &Expr) -> bool {
     match e {
         Expr::Const(_) | Expr::Column(_) | Expr::Param(_) => true,
         Expr::Compare(..) | Expr::Distinct { .. } | Expr::InList { .. } => true,
+        Expr::Binary(op, ..) => op.comparison().is_some(),
         Expr::And(..) | Expr::Or(..) | Expr::Not(_) | Expr::Quantified { .. } => true,
         Expr::IsNull(..) | Expr::IsBool { .. } => true,
         Expr::Cast { from, to, .. } => {
@@ -230,13 +231,17 @@ pub(crate) fn respects_equality(e: &Expr) -> bool {
     !e.any(&mut |part| {
         let respects = match part {
             Expr::Cast { from, .. } => is_exact(*from),
-            Expr::Binary(op, ..) => is_exact(op.left) && is_exact(op.right),
+            Expr::Binary(op, ..) => {
+                op.comparison().is_some() || is_exact(op.left) && is_exact(op.right)
+            }
             Expr::Call(function, _) => {
                 let args = function.0.args;
                 let is_like = matches!(function.0.name, "like" | "ilike");
                 is_like
                     || !args.is_empty()
-                        && args.iter().all(|it| matches!(it, Arg::T(ty) if is_exact(*ty)))
+                        && args.iter().all(|it| {
+                            *it == Arg::Integer || matches!(it, Arg::T(ty) if is_exact(*ty))
+                        })
             }
             _ => true,
         };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crdb_sql_catalog::distribution::FrequentValues;
 use crdb_sql_expr::{CmpOp, Expr, SortKey};
-use crdb_value::{Result, SqlError, SqlState};
+use crdb_value::{Result, Semantics, SqlError, SqlState};
 
 use super::computed_region::implied_region;
 use super::cost::{
@@ -155,7 +155,9 @@ fn scan_order(scan: &Scan, conditions: &[Expr]) -> RowOrder {
             let descending = column.descending != scan.order.reverse;
             let is_moved = scan.order.moves_nulls && at == listed;
             let nulls_first = is_nullable(e).then_some(descending == is_moved);
-            order.keys.push(OrderKey { expr: e.clone(), descending, nulls_first });
+            let moves_nan = scan.order.moves_nan && at == listed;
+            let semantics = if moves_nan { Semantics::Postgres } else { Semantics::Cockroach };
+            order.keys.push(OrderKey { expr: e.clone(), descending, nulls_first, semantics });
         }
     }
     // A unique index may repeat NULL.
@@ -286,16 +288,17 @@ impl Selection<'_> {
             && spans <= self.optimizer.settings.limits.merged_spans;
         let mut best = (scan.order, scan_order(scan, self.conditions));
         let mut sorted = best.1.sorted_prefix(self.order);
-        for flags in 1..8 {
+        for flags in 1..if scan.nan().is_some() { 16 } else { 8 } {
             scan.order = ScanOrder {
                 reverse: flags & 1 > 0,
                 moves_nulls: flags & 2 > 0,
                 is_merged: flags & 4 > 0,
+                moves_nan: flags & 8 > 0,
             };
             let may_move = has_ranges && is_final && (scan.order.is_merged || lanes == 1);
             if sorted == self.order.len()
                 || scan.order.is_merged && !may_merge
-                || scan.order.moves_nulls && !may_move
+                || (scan.order.moves_nulls || scan.order.moves_nan) && !may_move
             {
                 continue;
             }

@@ -2,7 +2,7 @@
 //! counting keys, or from the ends of indexes.
 
 use crdb_sql_expr::func::agg::AggKind;
-use crdb_sql_expr::{AggCall, Expr, SortKey};
+use crdb_sql_expr::{AggCall, Expr, KeyOrder, SortKey};
 use crdb_value::stack::maybe_grow;
 use crdb_value::{Datum, Result, SqlError, SqlType};
 
@@ -25,7 +25,7 @@ fn grouping_order<'a>(
     let mut order: Vec<SortKey> = wanted.iter().take_while(is_group).cloned().collect();
     for e in groups.clone() {
         if order.iter().all(|key| key.expr != *e) {
-            order.push(SortKey { expr: e.clone(), descending: false, nulls_first: true });
+            order.push(SortKey { expr: e.clone(), order: KeyOrder::STORED });
         }
     }
     order
@@ -149,7 +149,7 @@ impl Optimizer<'_> {
     /// Plans each `min` and `max` as the first row in an order that needs no sort.
     fn extremes(&mut self, aggregate: &Aggregate, input: &Node) -> Result<Option<Planned>> {
         let is_extreme = |agg: &AggCall| {
-            matches!(agg.kind, AggKind::Min | AggKind::Max)
+            agg.kind.is_extreme()
                 && agg.filter.is_none()
                 && agg.arg_type != SqlType::Record
                 && !agg.args.iter().any(|e| e.is_volatile() || !input.is_read_by(e))
@@ -177,8 +177,10 @@ impl Optimizer<'_> {
         let mut input = input.clone();
         let is_set = Expr::IsNull(Box::new(value.clone()), true);
         Pushdown::new(self.estimator.first_key_slot).push(&mut input, vec![is_set]);
-        let descending = agg.kind == AggKind::Max;
-        let order = vec![SortKey { expr: value.clone(), descending, nulls_first: !descending }];
+        let (AggKind::Min(semantics) | AggKind::Max(semantics)) = agg.kind else { return Ok(None) };
+        let descending = matches!(agg.kind, AggKind::Max(_));
+        let order = KeyOrder { descending, nulls_first: !descending, semantics };
+        let order = vec![SortKey { expr: value.clone(), order }];
         let (needed, one) = (columns_of([value]), Expr::Const(Datum::Int(1)));
         let first =
             self.limit(&input.then(Op::Sort(order)), [Some(&one), None], Goal::all(&needed))?;

@@ -1,6 +1,6 @@
 //! The lookups that replace one side of a hash join, if the other is far below its estimate.
 
-use crdb_sql_expr::SortKey;
+use crdb_sql_expr::{KeyOrder, SortKey};
 use crdb_value::Result;
 
 use super::cardinality::column_of;
@@ -114,8 +114,11 @@ impl Search<'_, '_, '_> {
         }
         let order = Vec::from_iter(keys.iter().take(kept).map(|it| SortKey {
             expr: it.expr.clone(),
-            descending: it.descending,
-            nulls_first: it.nulls_first.unwrap_or_default(),
+            order: KeyOrder {
+                descending: it.descending,
+                nulls_first: it.nulls_first.unwrap_or_default(),
+                semantics: it.semantics,
+            },
         }));
         let fallback = self.lookup_fallback((start.input, &start.planned), (next, step), &order)?;
         let order = &mut start.planned.order;

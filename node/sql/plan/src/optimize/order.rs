@@ -4,6 +4,7 @@
 //! together, even if they are written differently.
 
 use crdb_sql_expr::{CmpOp, Expr, SortKey};
+use crdb_value::Semantics;
 
 use crate::logical::Definition;
 use crate::logical::scalar::substitute;
@@ -15,6 +16,7 @@ pub(super) struct OrderKey {
     pub(super) descending: bool,
     /// The place of NULL, or `None` if there is none.
     pub(super) nulls_first: Option<bool>,
+    pub(super) semantics: Semantics,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -33,8 +35,9 @@ impl RowOrder {
     pub(super) fn of(keys: &[SortKey]) -> Self {
         let key = |it: &SortKey| OrderKey {
             expr: it.expr.clone(),
-            descending: it.descending,
-            nulls_first: Some(it.nulls_first),
+            descending: it.order.descending,
+            nulls_first: Some(it.order.nulls_first),
+            semantics: it.order.semantics,
         };
         let keys = keys.iter().take_while(|it| !it.expr.is_volatile()).map(key).collect();
         Self { keys, ..Self::default() }
@@ -93,8 +96,8 @@ impl RowOrder {
             }
             let is_next = |it: &&OrderKey| {
                 Some(&it.expr) == expr.as_ref()
-                    && it.descending == key.descending
-                    && it.nulls_first.is_none_or(|it| it == key.nulls_first)
+                    && (it.descending, it.semantics) == (key.order.descending, key.order.semantics)
+                    && it.nulls_first.is_none_or(|it| it == key.order.nulls_first)
             };
             if known.next_if(is_next).is_none() {
                 return if seen.is_empty() { 0 } else { nth };
@@ -129,10 +132,12 @@ impl RowOrder {
         let (sides, mut arranged) = ([self, right], Vec::new());
         let mut next = sides.map(|side| side.varying().peekable());
         while !open.is_empty() {
-            // The merge compares NULL as the smallest value.
-            let heads = next
-                .each_mut()
-                .map(|it| it.peek().copied().filter(|it| it.nulls_first != Some(it.descending)));
+            // The merge compares in the stored order, with NULL as the smallest value.
+            let heads = next.each_mut().map(|it| {
+                it.peek().copied().filter(|it| {
+                    it.nulls_first != Some(it.descending) && !it.semantics.is_postgres()
+                })
+            });
             // A key with a single value fits anywhere in the order.
             let fit = |[l, r]: &[Expr; 2]| {
                 let [of_left, of_right] = heads;

@@ -309,9 +309,13 @@ impl<'a> Estimator<'a> {
         condition: &'e Expr,
         columns: Columns<'_, '_>,
     ) -> Option<(&'e Expr, CmpOp, &'e Expr)> {
-        let Expr::Compare(op, a, b) = condition else { return None };
+        let (op, a, b) = match condition {
+            Expr::Compare(op, a, b) => (*op, a, b),
+            Expr::Binary(op, a, b) => (op.comparison()?, a, b),
+            _ => return None,
+        };
         match [a, b].map(|e| reads(e, |id| columns(id).is_some())) {
-            [true, false] => Some((a, *op, b)),
+            [true, false] => Some((a, op, b)),
             [false, true] => Some((b, op.swapped(), a)),
             _ => None,
         }
@@ -401,6 +405,7 @@ impl<'a> Estimator<'a> {
                     .min(estimate_of(b, columns).average_share()),
                 (None, _) => OTHER_SHARE,
             },
+            Expr::Binary(..) if Self::comparison(condition, columns).is_some() => BOUND_SHARE,
             Expr::InList { expr, list, negated } => {
                 let share: f64 =
                     list.iter().map(|value| self.equal_share(expr, value, columns)).sum();

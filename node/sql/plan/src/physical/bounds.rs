@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use crdb_sql_expr::func::Builtin;
+use crdb_sql_expr::func::{Builtin, superseded_by};
 use crdb_sql_expr::{CmpOp, EvalCtx, Expr, FuncRef};
 use crdb_value::cast::{cast, to_local};
-use crdb_value::{Datum, Result, SqlType};
+use crdb_value::{Datum, Decimal, Result, SqlType};
 
 use super::padding::is_stripped;
 use super::prefix::required_prefix;
@@ -66,6 +66,29 @@ impl Bound {
         bounds.extend(time_bounds(condition, column));
         bounds.extend(padded_bounds(condition, column));
         bounds.into_iter().filter_map(|(op, value)| Self::new(op, value, *descending)).collect()
+    }
+
+    /// Returns the bounds on the first key column that follow from a condition with comparisons in
+    /// PostgreSQL's order, if any. If the column is one of their operands, also returns its NaN,
+    /// which the bounds do not limit.
+    pub(super) fn of_postgres_order(
+        condition: &Expr,
+        first: &KeyExpr,
+    ) -> Option<(Vec<Self>, Option<Datum>)> {
+        let is_ordered = |e: &Expr| matches!(e, Expr::Binary(op, ..) if op.comparison().is_some());
+        condition.any(&mut |e| is_ordered(e)).then_some(())?;
+        let (mut stored, mut nan) = (condition.clone(), None);
+        stored.replace(&mut |e| {
+            let Expr::Binary(op, a, b) = e else { return None };
+            let (comparison, own) = op.comparison().zip(nan_of(op.left))?;
+            nan = nan.take().or([a, b].iter().any(|it| ***it == first.0).then_some(own));
+            Some(Expr::Compare(comparison, a.clone(), b.clone()))
+        });
+        let bounds = match stored {
+            Expr::Or(..) => Self::of_or(&stored, &[], std::slice::from_ref(first)),
+            _ => Vec::from_iter(Self::exact(&stored, first)),
+        };
+        (!bounds.is_empty()).then_some((bounds, nan))
     }
 
     /// Returns the bounds that follow from an OR. `others` are further conditions that hold.
@@ -182,7 +205,7 @@ fn padded_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
         return Vec::new();
     };
     inclusive_bounds(op, |op| match op {
-        CmpOp::LtEq => Expr::Call(FuncRef(&PADDED_BOUND), vec![value.clone()]),
+        CmpOp::LtEq => Expr::Call(FuncRef::new(&PADDED_BOUND), vec![value.clone()]),
         _ => value.clone(),
     })
 }
@@ -254,7 +277,7 @@ pub(super) fn time_keys(condition: &Expr, column: &Expr) -> Option<Expr> {
         _ => return None,
     };
     let is_date = Expr::Const(Datum::Bool(is_date));
-    array.is_row_independent().then(|| Expr::Call(FuncRef(&TIME_KEYS), vec![array, is_date]))
+    array.is_row_independent().then(|| Expr::Call(FuncRef::new(&TIME_KEYS), vec![array, is_date]))
 }
 
 /// If `e` casts a date or timestamp `column` to a wider type, returns whether it is a date.
@@ -282,6 +305,23 @@ fn time_bounds(condition: &Expr, column: &Expr) -> Vec<(CmpOp, Expr)> {
     };
     inclusive_bounds(op, |op| {
         let flags = [is_date, op == CmpOp::LtEq].map(|it| Expr::Const(Datum::Bool(it)));
-        Expr::Call(FuncRef(&TIME_BOUND), [value.clone()].into_iter().chain(flags).collect())
+        Expr::Call(FuncRef::new(&TIME_BOUND), [value.clone()].into_iter().chain(flags).collect())
     })
+}
+
+/// Returns the NaN of a type, if it has one.
+pub(super) fn nan_of(ty: SqlType) -> Option<Datum> {
+    match ty {
+        SqlType::Numeric => Some(Datum::Decimal(Decimal::NaN)),
+        _ => ty.is_float().then_some(Datum::Float(f64::NAN)),
+    }
+}
+
+/// Returns the key for `upper(x) = value` in an index that release 0.1-10 built on `upper(x)`. Its
+/// function maps more characters, and maps the result of today's as it maps `x`.
+pub(super) fn superseded_key(condition: &Expr, column: &Expr) -> Option<Expr> {
+    let Expr::Call(old, args) = column else { return None };
+    let is_corrected = |e: &Expr| matches!(e, Expr::Call(new, same) if same == args && superseded_by(new.0).is_some_and(|it| std::ptr::eq(it, old.0)));
+    let (op, value) = comparison(condition, &is_corrected).filter(|_| old.0.name == "upper")?;
+    (op == CmpOp::Eq).then(|| Expr::Call(old.clone(), vec![value.clone()]))
 }

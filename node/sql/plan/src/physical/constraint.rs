@@ -11,7 +11,7 @@ use crdb_sql_catalog::{KeyColumn, TableDesc};
 use crdb_sql_expr::{CmpOp, EvalCtx, Expr};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
-use super::bounds::{Bound, KeyExpr, comparison, time_keys};
+use super::bounds::{Bound, KeyExpr, comparison, superseded_key, time_keys};
 use super::branches::Branches;
 use super::implication::not_null_operand;
 use super::key_space::KeySpace;
@@ -52,6 +52,9 @@ pub struct Constraint {
     excludes_null: bool,
     /// Whether that column may be NULL despite the bounds, as in `a > 1 OR a IS NULL`.
     includes_null: bool,
+    /// The NaN of that column, if the bounds follow from comparisons in which it is the largest
+    /// number. They then limit only the other numbers, and a bound that is NaN limits nothing.
+    nan: Option<Datum>,
     /// The branches of an OR, which narrow the spans further.
     branches: Option<Arc<Branches>>,
 }
@@ -81,27 +84,30 @@ pub struct Lane {
     pub prefix_bytes: usize,
 }
 
-/// Returns the first key under `prefix` after the NULLs of an ascending column, or the first NULL
-/// of a descending one.
-fn null_boundary(prefix: &[u8], column: KeyColumn) -> Vec<u8> {
-    let mut null = prefix.to_vec();
-    encode_key_datum(&mut null, &Datum::Null, column.descending);
-    if column.descending { null } else { layout::prefix_span(&null).end.to_vec() }
+/// Returns the key under `prefix` that separates `value` from the larger values of `column`.
+fn boundary_above(prefix: &[u8], value: &Datum, column: KeyColumn) -> Vec<u8> {
+    let mut key = prefix.to_vec();
+    encode_key_datum(&mut key, value, column.descending);
+    if column.descending { key } else { layout::prefix_span(&key).end.to_vec() }
 }
 
 impl Lane {
-    /// Returns the lane of the keys under `prefix` in which `column` is NULL.
-    fn of_nulls(prefix: &[u8], column: KeyColumn) -> Self {
-        let mut null = prefix.to_vec();
-        encode_key_datum(&mut null, &Datum::Null, column.descending);
-        Self { span: layout::prefix_span(&null), prefix_bytes: prefix.len() }
+    /// Returns the lane of the keys under `prefix` in which `column` has `value`.
+    fn of_value(prefix: &[u8], value: &Datum, column: KeyColumn) -> Self {
+        let mut key = prefix.to_vec();
+        encode_key_datum(&mut key, value, column.descending);
+        Self { span: layout::prefix_span(&key), prefix_bytes: prefix.len() }
     }
 
-    /// Cuts the lane between the NULLs and the other values of `column`, which follows the prefix.
-    pub(super) fn split_at_nulls(&self, column: KeyColumn) -> (Option<Self>, Option<Self>) {
+    /// Cuts the lane between `value` and the larger values of `column`, which follows the prefix.
+    pub(super) fn split_above(
+        &self,
+        value: &Datum,
+        column: KeyColumn,
+    ) -> (Option<Self>, Option<Self>) {
         let Span { start, end } = &self.span;
-        let boundary =
-            Key::from(null_boundary(start.get(..self.prefix_bytes).unwrap_or(start), column));
+        let prefix = start.get(..self.prefix_bytes).unwrap_or(start);
+        let boundary = Key::from(boundary_above(prefix, value, column));
         let part = |start: &Key, end: &Key| {
             let span = (start < end).then(|| Span::new(start.clone(), end.clone()))?;
             Some(Self { span, prefix_bytes: self.prefix_bytes })
@@ -195,6 +201,8 @@ impl Constraint {
             KeyPart { values, padding: Padding::Exact, is_exact: true }
         } else if let Some(keys) = time_keys(condition, column) {
             KeyPart { values: Values::AnyOf(keys), padding: Padding::Exact, is_exact: false }
+        } else if let Some(key) = superseded_key(condition, column) {
+            KeyPart { values: Values::Equal(key), padding: Padding::Exact, is_exact: false }
         } else {
             let (padding, values) =
                 (padding?, listed_values(condition, &|e| is_stripped(e, column))?);
@@ -241,7 +249,16 @@ impl Constraint {
         let key = whole.get(self.parts.len()..).unwrap_or_default();
         let Some(first) = key.first() else { return };
         let (is_null, mut nullable_bounds) = (Expr::IsNull(Box::new(first.0.clone()), false), 0);
+        let mut postgres_bounds = Vec::new();
         for (condition, used) in conditions.iter().zip(uses) {
+            if let Some((bounds, nan)) = Bound::of_postgres_order(condition, first) {
+                *used = ConditionUse::Narrows;
+                match nan {
+                    Some(nan) => postgres_bounds.push((bounds, nan)),
+                    None => self.bounds.extend(bounds),
+                }
+                continue;
+            }
             let known = self.bounds.len();
             if let Some(bound) = Bound::exact(condition, first) {
                 self.bounds.push(bound);
@@ -271,6 +288,13 @@ impl Constraint {
         }
         self.includes_null =
             nullable_bounds > 0 && nullable_bounds == self.bounds.len() && !self.excludes_null;
+        // Another bound may cover its condition, and exclude NaN.
+        if self.bounds.is_empty() {
+            for (bounds, nan) in postgres_bounds {
+                self.bounds.extend(bounds);
+                self.nan = Some(nan);
+            }
+        }
     }
 
     /// Returns the slot whose rows give some of the listed values.
@@ -420,10 +444,13 @@ impl Constraint {
         let (prefixes, is_exact) = self.prefixes(space, ctx)?;
         let rest =
             space.columns().get(self.parts.len()..).filter(|_| is_exact && self.has_bounds());
-        let nullable = rest.filter(|_| self.includes_null).and_then(<[_]>::first);
-        let mut lanes: Vec<Lane> = nullable
+        let beside = self.includes_null.then_some(&Datum::Null).or(self.nan.as_ref());
+        let mut lanes: Vec<Lane> = beside
+            .zip(rest.and_then(<[_]>::first))
             .into_iter()
-            .flat_map(|column| prefixes.iter().map(|prefix| Lane::of_nulls(prefix, *column)))
+            .flat_map(|(value, column)| {
+                prefixes.iter().map(|it| Lane::of_value(it, value, *column))
+            })
             .collect();
         lanes.sort();
         lanes.dedup();
@@ -508,11 +535,15 @@ impl Constraint {
     /// Encodes the bounds on `columns`. Returns `None` if no row can satisfy one.
     fn limits(&self, columns: &[KeyColumn], ctx: &EvalCtx<'_>) -> Result<Option<KeyLimits>> {
         let Some(first) = columns.first().copied() else { return Ok(None) };
-        let mut limits = KeyLimits { first, bounds: Vec::new() };
-        for bound in &self.bounds {
+        let mut limits =
+            KeyLimits { first, floor: self.nan.clone().unwrap_or_default(), bounds: Vec::new() };
+        'bounds: for bound in &self.bounds {
             let (mut bytes, mut is_inclusive) = (Vec::new(), bound.is_inclusive);
             for (e, column) in bound.values.iter().zip(columns) {
                 let value = e.eval_ref(ctx, &[])?;
+                if self.nan.is_some() && value.is_nan() {
+                    continue 'bounds;
+                }
                 if value.is_null() {
                     is_inclusive = true;
                     break;
@@ -531,6 +562,8 @@ impl Constraint {
 /// The encoded bounds on the key columns that follow a prefix.
 struct KeyLimits {
     first: KeyColumn,
+    /// The largest value of that column that is outside the limits in any case: NULL or NaN.
+    floor: Datum,
     /// The bytes of each bound, whether it is a start, and whether it is inclusive.
     bounds: Vec<(Vec<u8>, bool, bool)>,
 }
@@ -539,7 +572,7 @@ impl KeyLimits {
     /// Returns the keys under `prefix` that satisfy all bounds, if there can be any.
     fn span(&self, prefix: &[u8]) -> Option<Span> {
         let whole = layout::prefix_span(prefix);
-        let nulls = null_boundary(prefix, self.first);
+        let nulls = boundary_above(prefix, &self.floor, self.first);
         let (mut start, mut end) = match self.first.descending {
             true => (prefix.to_vec(), nulls),
             false => (nulls, whole.end.to_vec()),

@@ -11,7 +11,7 @@ use super::profile::{Profile, Work};
 use super::query::{
     FallbackKind, Grouping, Join, JoinKind, JoinStrategy, LimitFallback, Plan, QueryPlan, SlotPlan,
 };
-use super::scan::{Access, Scan};
+use super::scan::{Access, Scan, ScanOrder};
 use super::statement::StatementPlan;
 
 /// The maximum depth of a plan in JSON, which is printed and dropped recursively.
@@ -439,12 +439,12 @@ impl<'a> Explainer<'a> {
         if scan.tries_local_first() {
             operator = operator.with("locality optimized", "local partitions first");
         }
-        match (scan.order.is_merged, scan.order.moves_nulls) {
-            (false, false) => operator,
-            (true, false) => operator.with("order", "spans merged"),
-            (false, true) => operator.with("order", "NULLs moved"),
-            (true, true) => operator.with("order", "spans merged, NULLs moved"),
-        }
+        let ScanOrder { is_merged, moves_nulls, moves_nan, .. } = scan.order;
+        let notes =
+            [(is_merged, "spans merged"), (moves_nulls, "NULLs moved"), (moves_nan, "NaNs moved")];
+        let notes =
+            Vec::from_iter(notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)));
+        if notes.is_empty() { operator } else { operator.with("order", notes.join(", ")) }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The trailing spaces that comparisons and foreign keys with a `char(n)` column ignore.
 
 use crdb_sql_expr::Expr;
-use crdb_value::{Datum, SqlType, TypeSpec};
+use crdb_value::{Datum, Semantics, SqlType, TypeSpec};
 
 /// The trailing spaces by which a column's stored values differ from the values that are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,13 @@ impl Padding {
             return e;
         }
         let to = TypeSpec::plain(SqlType::Text);
-        Expr::Cast { expr: Box::new(e), from: SqlType::Bpchar, to, explicit: false }
+        Expr::Cast {
+            expr: Box::new(e),
+            from: SqlType::Bpchar,
+            to,
+            explicit: false,
+            semantics: Semantics::default(),
+        }
     }
 
     /// Converts a compared value to the smallest stored one that can match it.

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use crdb_keys::Span;
-use crdb_sql_catalog::{TableDesc, entry_prefix};
+use crdb_sql_catalog::{KeyColumn, TableDesc, entry_prefix};
 use crdb_sql_expr::{EvalCtx, Expr};
-use crdb_value::Result;
+use crdb_value::{Datum, Result};
 
+use super::bounds::nan_of;
 use super::constraint::{Constraint, Lane, Point};
 use super::key_space::{IndexPlan, KeySpace};
 use super::row_lock::{LockWait, RowLock};
@@ -35,6 +36,8 @@ pub struct ScanOrder {
     pub reverse: bool,
     /// Whether the NULLs of the first key column without listed values go to the other end.
     pub moves_nulls: bool,
+    /// Whether the NaNs of that column go to the other side of its numbers.
+    pub moves_nan: bool,
     /// Whether the keys under all partitions and listed values are merged by their remainder.
     pub is_merged: bool,
 }
@@ -208,7 +211,7 @@ impl Scan {
     /// Returns the spans to read.
     pub fn spans(&self, ctx: &EvalCtx<'_>) -> Result<ScanSpans> {
         let mut space = self.key_space();
-        let is_arranged = self.order.moves_nulls || self.order.is_merged;
+        let is_arranged = self.order.moves_nulls || self.order.moves_nan || self.order.is_merged;
         if self.constraint.is_full() && !is_arranged {
             let lane = Lane { prefix_bytes: 0, span: space.span() };
             return Ok(ScanSpans { groups: vec![vec![lane]], is_exact: true });
@@ -225,12 +228,9 @@ impl Scan {
             let prefixes: Vec<_> = ordinals.into_iter().map(prefix).collect();
             lanes.retain(|it| prefixes.iter().any(|prefix| it.span.start.starts_with(prefix)));
         }
-        let mut groups = match first_free.filter(|_| self.order.moves_nulls) {
-            Some(column) => {
-                let (low, high): (Vec<_>, Vec<_>) =
-                    lanes.iter().map(|it| it.split_at_nulls(column)).unzip();
-                [high, low].map(|half| half.into_iter().flatten().collect()).into()
-            }
+        let mut groups = match first_free.filter(|_| self.order.moves_nulls || self.order.moves_nan)
+        {
+            Some(column) => self.moved(&lanes, column),
             None => vec![lanes],
         };
         if self.order.reverse {
@@ -238,6 +238,34 @@ impl Scan {
             groups.iter_mut().for_each(|group| group.reverse());
         }
         Ok(ScanSpans { groups, is_exact })
+    }
+
+    /// Returns the NaN of the first key column without listed values, if its type has one.
+    pub(crate) fn nan(&self) -> Option<Datum> {
+        let key = self.key_space().key();
+        let Expr::Column(at) = key.get(self.constraint.listed_columns())? else { return None };
+        nan_of(self.table.columns.get(*at)?.spec.ty)
+    }
+
+    /// Groups lanes by the values of `column` that the scan's order moves.
+    fn moved(&self, lanes: &[Lane], column: KeyColumn) -> Vec<Vec<Lane>> {
+        // Returns the parts that have `value` and those with larger ones.
+        let split = |lanes: &[Lane], value: &Datum| {
+            let (low, high): (Vec<_>, Vec<_>) =
+                lanes.iter().map(|it| it.split_above(value, column)).unzip();
+            let halves = if column.descending { [high, low] } else { [low, high] };
+            halves.map(|half| Vec::from_iter(half.into_iter().flatten()))
+        };
+        let [nulls, values] = split(lanes, &Datum::Null);
+        let mut groups = match self.nan().filter(|_| self.order.moves_nan) {
+            Some(nan) => split(&values, &nan).into_iter().rev().collect(),
+            None => vec![values],
+        };
+        groups.insert(if self.order.moves_nulls { groups.len() } else { 0 }, nulls);
+        if column.descending {
+            groups.reverse();
+        }
+        groups
     }
 
     /// Whether a change of `columns` can move a row to a part of the scan that is still to be read.

@@ -65,7 +65,13 @@ impl<'a> Decorrelator<'a> {
         let Decorrelated { node: input, mut conditions } = self.separate(input)?;
         let mut aggregate = aggregate.clone();
         self.group_by(&mut aggregate, &input, &mut conditions)?;
-        if aggregate.groups.is_empty() || reads_index_ends(&aggregate, &input) {
+        let has_other_default = |kind: AggKind| {
+            !kind.is_null_without_rows() && !matches!(kind, AggKind::Count | AggKind::CountRows)
+        };
+        if aggregate.groups.is_empty()
+            || reads_index_ends(&aggregate, &input)
+            || aggregate.aggs.iter().any(|(_, it)| has_other_default(it.kind))
+        {
             return None;
         }
         let mut counts = Vec::new();
@@ -183,7 +189,7 @@ fn reads_index_ends(aggregate: &Aggregate, mut input: &Node) -> bool {
             |e: &Expr| key.iter().position(|part| *e == Expr::Column(scan.first + part.column));
         aggregate.groups.iter().all(|(_, e)| place(e).is_some())
             && aggregate.aggs.iter().all(|(_, agg)| {
-                matches!(agg.kind, AggKind::Min | AggKind::Max)
+                agg.kind.is_extreme()
                     && agg
                         .args
                         .iter()

@@ -171,6 +171,7 @@ impl SchemaChanger {
         }
         let dialect = (!dialect.is_empty()).then(|| Vars::default().check("dialect", dialect));
         let dialect = dialect.transpose().map_err(|error| invalid(error.message.clone()))?;
+        dialect.iter().try_for_each(|name| self.node.check_dialect(name))?;
         self.node.require_version(Version::ACCESS_CONTROL, "users and privileges").await?;
         let creator = |snapshot: &Snapshot| {
             let rights = rights_of(actor, snapshot);

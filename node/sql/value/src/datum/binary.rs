@@ -7,12 +7,17 @@ use bigdecimal::num_bigint::{BigInt, Sign};
 
 use super::civil::{DAY, MAX_DATE, MIN_DATE, PG_EPOCH_DAYS};
 use super::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
-use super::{Datum, Decimal, FormatSettings, Interval, json, pow10};
+use super::{
+    ArrayValue, Datum, Decimal, Dimension, FormatSettings, Inet, Interval, bits, json, pow10,
+};
 use crate::enums;
 use crate::error::{Result, SqlError, SqlState};
+use crate::semantics::Semantics;
 use crate::types::SqlType;
 
 const PG_EPOCH_MICROS: i64 = PG_EPOCH_DAYS as i64 * DAY;
+const IPV4: u8 = 2;
+const IPV6: u8 = 3;
 const NUMERIC_NEG: u16 = 0x4000;
 const NUMERIC_NAN: u16 = 0xC000;
 const NUMERIC_PINF: u16 = 0xD000;
@@ -40,12 +45,27 @@ impl Datum {
             Self::Float(v) if ty == SqlType::Float4 => out.extend((*v as f32).to_be_bytes()),
             Self::Float(v) => out.extend(v.to_be_bytes()),
             Self::Decimal(d) => encode_numeric(d, out),
-            Self::Text(s) => out.extend_from_slice(s.as_bytes()),
+            Self::Text(path) if ty == SqlType::JsonPath => {
+                out.extend([1].iter().chain(path.as_bytes()))
+            }
+            Self::Text(s) | Self::JsonText(s) => out.extend_from_slice(s.as_bytes()),
             Self::Bytes(b) => out.extend_from_slice(b),
             Self::Date(DATE_INFINITY) => out.extend(i32::MAX.to_be_bytes()),
             Self::Date(DATE_NEG_INFINITY) => out.extend(i32::MIN.to_be_bytes()),
             Self::Date(d) => out.extend(d.saturating_sub(PG_EPOCH_DAYS).to_be_bytes()),
             Self::Time(t) => out.extend(t.to_be_bytes()),
+            Self::TimeTz(time, east) => {
+                out.extend(time.to_be_bytes().into_iter().chain((-east).to_be_bytes()));
+            }
+            Self::Inet(address) => {
+                let (octets, is_cidr) = (address.octets(), u8::from(ty == SqlType::Cidr));
+                let family = if octets.len() == 4 { IPV4 } else { IPV6 };
+                out.extend([family, address.prefix(), is_cidr, octets.len() as u8]);
+                out.extend(octets);
+            }
+            Self::Bits(bits) => {
+                out.extend((bits.len() as u32).to_be_bytes().into_iter().chain(bits::pack(bits)));
+            }
             Self::Timestamp(t) | Self::TimestampTz(t) => match *t {
                 TS_INFINITY | TS_NEG_INFINITY => out.extend(t.to_be_bytes()),
                 t => out.extend(t.saturating_sub(PG_EPOCH_MICROS).to_be_bytes()),
@@ -58,30 +78,14 @@ impl Datum {
             Self::Uuid(u) => out.extend_from_slice(u),
             Self::Json(v) => {
                 out.push(1);
-                out.extend_from_slice(v.to_string().as_bytes());
+                out.extend_from_slice(v.display(settings.semantics).to_string().as_bytes());
             }
             Self::Oid(v) => out.extend(v.to_be_bytes()),
             Self::Enum(ty, key) => {
                 out.extend(enums::label(*ty, key, settings.enums.as_deref()).as_bytes())
             }
             Self::Record(record) => record.encode_binary(settings, out),
-            Self::Array(a) => {
-                // Prefer the declared element type. An array that a function built from NULL only
-                // guesses it.
-                let elem = if let SqlType::Array(elem) = ty { *elem } else { a.elem };
-                let dims = i32::from(!a.items.is_empty());
-                let nulls = i32::from(a.items.iter().any(Self::is_null));
-                out.extend(dims.to_be_bytes());
-                out.extend(nulls.to_be_bytes());
-                out.extend(elem.oid().to_be_bytes());
-                if dims == 0 {
-                    return;
-                }
-                out.extend(i32::try_from(a.items.len()).unwrap_or(i32::MAX).to_be_bytes());
-                let lower_bound = i32::from(ty == ty.vector_as_array());
-                out.extend(lower_bound.to_be_bytes());
-                a.items.iter().for_each(|item| item.encode_member(elem, settings, out));
-            }
+            Self::Array(array) => encode_array(array, ty, settings, out),
         }
     }
 
@@ -160,6 +164,13 @@ impl Datum {
                 };
                 Self::json(json::parse(utf8(body)?)?)
             }
+            SqlType::Json
+            | SqlType::JsonPath
+            | SqlType::TimeTz
+            | SqlType::Inet
+            | SqlType::Cidr
+            | SqlType::Bit
+            | SqlType::Varbit => decode_uncommon(ty, bytes, settings)?,
             SqlType::Oid
             | SqlType::Regclass
             | SqlType::Regproc
@@ -174,11 +185,55 @@ impl Datum {
                 return Err(SqlError::unsupported("input of anonymous composite types"));
             }
             SqlType::Int2Vector | SqlType::OidVector => {
-                Self::decode_binary(ty.vector_as_array(), bytes, settings)?
+                // A vector's subscripts start at 0, but it is held like an array.
+                let settings = settings.under(Semantics::Cockroach);
+                Self::decode_binary(ty.vector_as_array(), bytes, &settings)?
             }
             SqlType::Array(elem) => decode_array(ty, *elem, bytes, settings)?,
         })
     }
+}
+
+fn decode_uncommon(ty: SqlType, bytes: &[u8], settings: &FormatSettings) -> Result<Datum> {
+    let decoded = match (ty, bytes) {
+        (SqlType::Json, text) | (SqlType::JsonPath, [1, text @ ..]) => {
+            return Datum::decode_text(ty, utf8(text)?, settings);
+        }
+        (SqlType::TimeTz, _) => bytes.split_first_chunk().and_then(|(time, west)| {
+            let (time, west) = (i64::from_be_bytes(*time), i32::from_be_bytes(fixed(west)?));
+            let is_valid = (0..=DAY).contains(&time) && west.unsigned_abs() < 16 * 3600;
+            is_valid.then(|| Datum::TimeTz(time, -west))
+        }),
+        (
+            SqlType::Inet | SqlType::Cidr,
+            [IPV4, prefix, _, 4, octets @ ..] | [IPV6, prefix, _, 16, octets @ ..],
+        ) => Inet::from_octets(octets, *prefix)
+            .filter(|it| ty == SqlType::Inet || *it == it.network())
+            .map(Datum::Inet),
+        (SqlType::Bit | SqlType::Varbit, _) => {
+            bytes.split_first_chunk().and_then(|(length, bytes)| {
+                bits::unpack(bytes, u32::from_be_bytes(*length) as usize).map(Datum::Bits)
+            })
+        }
+        _ => None,
+    };
+    decoded.ok_or_else(|| invalid_binary_error(ty))
+}
+
+fn encode_array(array: &ArrayValue, ty: SqlType, settings: &FormatSettings, out: &mut Vec<u8>) {
+    let int = |value: i64| i32::try_from(value).unwrap_or(i32::MAX).to_be_bytes();
+    let count = |value: usize| i32::try_from(value).unwrap_or(i32::MAX).to_be_bytes();
+    // A cast that changes no value, as from `int4[]` to `int8[]`, may have kept the old type.
+    let elem = if let SqlType::Array(elem) = ty { *elem } else { array.elem };
+    let dimensions = array.dimensions();
+    out.extend(count(dimensions.len()));
+    out.extend(int(array.items.iter().any(Datum::is_null).into()));
+    out.extend(elem.oid().to_be_bytes());
+    for Dimension { lower, length } in dimensions {
+        out.extend(count(length));
+        out.extend(int(if ty == ty.vector_as_array() { lower } else { 0 }));
+    }
+    array.items.iter().for_each(|item| item.encode_member(elem, settings, out));
 }
 
 fn utf8(bytes: &[u8]) -> Result<&str> {
@@ -233,21 +288,23 @@ fn decode_array(
     take_i32(&mut rest).ok_or_else(bad)?;
     let oid = take(&mut rest, 4).and_then(fixed).map(u32::from_be_bytes).ok_or_else(bad)?;
     // The client's element type must resolve to the expected one.
-    if oid != elem.oid() && SqlType::from_oid(oid) != Some(elem) {
+    if oid != elem.oid() && SqlType::from_oid(oid).map(SqlType::json_as_jsonb) != Some(elem) {
         return Err(SqlError::new(
             SqlState::DATATYPE_MISMATCH,
             format!("binary data has array element type {oid} instead of expected {}", elem.oid()),
         ));
     }
-    match dims {
-        0 => return Ok(Datum::array(elem, Vec::new())),
-        1 => {}
-        _ => return Err(SqlError::unsupported("multi-dimensional arrays")),
+    let mut dimensions = Vec::new();
+    for _ in 0..usize::try_from(dims).map_err(|_| bad())?.min(ArrayValue::DIMENSIONS_MAX + 1) {
+        let length = take_i32(&mut rest).and_then(|it| it.try_into().ok()).ok_or_else(bad)?;
+        dimensions.push(Dimension { length, lower: take_i32(&mut rest).ok_or_else(bad)?.into() });
     }
-    let len = take_i32(&mut rest).ok_or_else(bad)?;
-    take_i32(&mut rest).ok_or_else(bad)?;
+    if let ([only], false) = (dimensions.as_mut_slice(), settings.semantics.is_postgres()) {
+        // Some drivers send 0, which these semantics have always ignored.
+        only.lower = 1;
+    }
     let mut items = Vec::new();
-    for _ in 0..len {
+    for _ in 0..ArrayValue::size_of(&dimensions)? {
         let size = take_i32(&mut rest).ok_or_else(bad)?;
         items.push(match usize::try_from(size) {
             Err(_) => Datum::Null,
@@ -256,7 +313,11 @@ fn decode_array(
             }
         });
     }
-    if rest.is_empty() { Ok(Datum::array(elem, items)) } else { Err(bad()) }
+    if rest.is_empty() {
+        Ok(ArrayValue::shaped(elem, items, &dimensions)?.into())
+    } else {
+        Err(bad())
+    }
 }
 
 fn encode_numeric(value: &Decimal, out: &mut Vec<u8>) {

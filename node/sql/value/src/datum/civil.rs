@@ -9,7 +9,7 @@ pub const HOUR: i64 = 60 * MINUTE;
 /// The microseconds in a day.
 pub const DAY: i64 = 24 * HOUR;
 /// Days from 1970-01-01 to PostgreSQL's epoch, 2000-01-01.
-pub(crate) const PG_EPOCH_DAYS: i32 = 10_957;
+pub const PG_EPOCH_DAYS: i32 = 10_957;
 /// 4714-11-24 BC, the first date.
 pub const MIN_DATE: i32 = -2_440_588;
 /// 5874897-12-31, the last date.

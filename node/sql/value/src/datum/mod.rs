@@ -5,33 +5,39 @@
 
 mod array;
 mod binary;
+pub mod bits;
 pub mod civil;
 pub mod datetime;
 mod decimal;
 mod finite;
+mod inet;
 pub mod interval;
 pub mod json;
+mod order;
 mod record;
 mod text;
 
-use std::cmp::Ordering;
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+pub use array::{ArrayValue, Dimension};
 pub use datetime::DateOrder;
 pub use decimal::{Decimal, overflow as numeric_overflow, pow10};
 pub use finite::FiniteDecimal;
 use foldhash::fast::RandomState;
+pub use inet::Inet;
 pub use interval::Interval;
 use jiff::tz::TimeZone;
 pub use json::Json;
 pub use record::{Fields, Record};
-pub(crate) use text::format_float;
-pub use text::{parse_bool, push_hex};
+pub(crate) use text::{char_byte, format_float};
+pub use text::{parse_bool, parse_escaped, parse_hex, push_hex};
 
 use self::datetime::DateTimeContext;
 use crate::enums::EnumCatalog;
+use crate::error::Result;
+use crate::semantics::Semantics;
 use crate::types::SqlType;
 
 /// A row of values.
@@ -43,15 +49,6 @@ pub type RowMap<V> = HashMap<Row, V, RandomState>;
 
 /// A set of rows, with the hash of [`RowMap`].
 pub type RowSet = HashSet<Row, RandomState>;
-
-/// A one-dimensional array; its lower bound is 1.
-#[derive(Clone, Debug)]
-pub struct ArrayValue {
-    /// Type of the elements.
-    pub elem: SqlType,
-    /// The elements.
-    pub items: Vec<Datum>,
-}
 
 /// One SQL value.
 #[derive(Clone, Debug, Default)]
@@ -75,6 +72,8 @@ pub enum Datum {
     Date(i32),
     /// `time`: microseconds since midnight.
     Time(i64),
+    /// `timetz`: microseconds since the local midnight, and the offset east of UTC in seconds.
+    TimeTz(i64, i32),
     /// `timestamp`: microseconds since 1970-01-01 of a local time.
     Timestamp(i64),
     /// `timestamptz`: microseconds since 1970-01-01 UTC.
@@ -85,6 +84,12 @@ pub enum Datum {
     Uuid([u8; 16]),
     /// `jsonb`.
     Json(Arc<Json>),
+    /// `json`: valid JSON, as it was written.
+    JsonText(Arc<str>),
+    /// `inet` and `cidr`.
+    Inet(Inet),
+    /// `bit` and `varbit`.
+    Bits(Arc<[bool]>),
     /// `oid`, `regclass` and `regtype`.
     Oid(u32),
     /// A value of an enum: the OID of its type, and its [key](crate::enums).
@@ -115,6 +120,10 @@ pub struct FormatSettings {
     pub names: Option<Arc<dyn RelationNames>>,
     /// The labels of enums. Without them, no label can be read.
     pub enums: Option<Arc<dyn EnumCatalog>>,
+    /// The order of a `jsonb` object's keys, and the forms that input accepts.
+    pub semantics: Semantics,
+    /// Converts a `jsonpath` to its canonical text. Without it, none can be read.
+    pub jsonpath_input: Option<fn(&str) -> Result<String>>,
 }
 
 /// Translates between object ids and names, for the text forms of `regclass` and `regproc`.
@@ -143,6 +152,10 @@ pub trait RelationNames: std::fmt::Debug + Send + Sync {
     fn integer_type(&self) -> SqlType {
         SqlType::Int8
     }
+    /// Returns the type that is called `json` in the session's dialect.
+    fn json_type(&self) -> SqlType {
+        SqlType::Jsonb
+    }
     /// Returns the OID of the function with a name and these argument types.
     fn overload_oid(&self, _name: &str, _types: &[u32]) -> Option<u32> {
         None
@@ -164,18 +177,28 @@ impl Default for FormatSettings {
             escape_bytes: false,
             names: None,
             enums: None,
+            semantics: Semantics::default(),
+            jsonpath_input: None,
         }
     }
 }
 
 impl FormatSettings {
+    /// Returns these settings with other semantics.
+    pub fn under(&self, semantics: Semantics) -> Cow<'_, Self> {
+        match self.semantics == semantics {
+            true => Cow::Borrowed(self),
+            false => Cow::Owned(Self { semantics, ..self.clone() }),
+        }
+    }
+
     /// Returns the context for parsing dates and times.
     pub fn datetime_context(&self) -> DateTimeContext {
         DateTimeContext {
             order: self.date_order,
             utc_now: self.now_micros,
             local_now: self.local_now(),
-            strict: false,
+            strict: self.semantics.is_postgres(),
         }
     }
 
@@ -204,10 +227,10 @@ impl Datum {
         Self::Json(Arc::new(value))
     }
 
-    /// An array.
+    /// An array of one dimension, whose first subscript is 1.
     #[must_use]
     pub fn array(elem: SqlType, items: Vec<Self>) -> Self {
-        Self::Array(Arc::new(ArrayValue { elem, items }))
+        ArrayValue::new(elem, items).into()
     }
 
     /// Whether this is NULL.
@@ -237,7 +260,8 @@ impl Datum {
     pub fn memory(&self) -> usize {
         size_of::<Self>()
             + match self {
-                Self::Text(s) => s.len() + 16,
+                Self::Text(s) | Self::JsonText(s) => s.len() + 16,
+                Self::Bits(bits) => bits.len() + 16,
                 Self::Bytes(b) | Self::Enum(_, b) => b.len() + 16,
                 Self::Decimal(d) => d.memory(),
                 Self::Json(v) => v.memory(),
@@ -245,107 +269,5 @@ impl Datum {
                 Self::Array(a) => 40 + a.items.iter().map(Self::memory).sum::<usize>(),
                 _ => 0,
             }
-    }
-
-    fn rank(&self) -> u8 {
-        match self {
-            Self::Null => 0,
-            Self::Bool(_) => 1,
-            Self::Int(_) | Self::Oid(_) => 2,
-            Self::Float(_) => 3,
-            Self::Decimal(_) => 4,
-            Self::Text(_) => 5,
-            Self::Bytes(_) => 6,
-            Self::Date(_) => 7,
-            Self::Time(_) => 8,
-            Self::Timestamp(_) => 9,
-            Self::TimestampTz(_) => 10,
-            Self::Interval(_) => 11,
-            Self::Uuid(_) => 12,
-            Self::Json(_) => 13,
-            Self::Array(_) => 14,
-            Self::Record(_) => 15,
-            Self::Enum(..) => 16,
-        }
-    }
-}
-
-/// Compares floats, with NaN first and both zeros equal.
-pub(crate) fn compare_floats(a: f64, b: f64) -> Ordering {
-    match (a.is_nan(), b.is_nan()) {
-        (true, true) => Ordering::Equal,
-        (true, false) => Ordering::Less,
-        (false, true) => Ordering::Greater,
-        _ => a.partial_cmp(&b).unwrap_or(Ordering::Equal),
-    }
-}
-
-impl PartialEq for Datum {
-    #[inline]
-    fn eq(&self, other: &Self) -> bool {
-        match (self, other) {
-            // Fast path for the most common hash key.
-            (Self::Int(a), Self::Int(b)) => a == b,
-            _ => self.cmp(other) == Ordering::Equal,
-        }
-    }
-}
-
-impl Eq for Datum {}
-
-impl PartialOrd for Datum {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Datum {
-    /// The order of ORDER BY: NULL first, NaN before numbers, text by bytes.
-    fn cmp(&self, other: &Self) -> Ordering {
-        match (self, other) {
-            (Self::Bool(a), Self::Bool(b)) => a.cmp(b),
-            (Self::Int(a), Self::Int(b)) => a.cmp(b),
-            (Self::Oid(a), Self::Oid(b)) => a.cmp(b),
-            (Self::Oid(a), Self::Int(b)) => i64::from(*a).cmp(b),
-            (Self::Int(a), Self::Oid(b)) => a.cmp(&i64::from(*b)),
-            (Self::Float(a), Self::Float(b)) => compare_floats(*a, *b),
-            (Self::Decimal(a), Self::Decimal(b)) => a.cmp(b),
-            (Self::Text(a), Self::Text(b)) => a.cmp(b),
-            (Self::Bytes(a), Self::Bytes(b)) | (Self::Enum(_, a), Self::Enum(_, b)) => a.cmp(b),
-            (Self::Date(a), Self::Date(b)) => a.cmp(b),
-            (Self::Time(a), Self::Time(b))
-            | (Self::Timestamp(a), Self::Timestamp(b))
-            | (Self::TimestampTz(a), Self::TimestampTz(b)) => a.cmp(b),
-            (Self::Interval(a), Self::Interval(b)) => a.cmp(b),
-            (Self::Uuid(a), Self::Uuid(b)) => a.cmp(b),
-            (Self::Json(a), Self::Json(b)) => a.cmp(b),
-            (Self::Array(a), Self::Array(b)) => a.items.cmp(&b.items),
-            (Self::Record(a), Self::Record(b)) => a.values.cmp(&b.values),
-            (a, b) => a.rank().cmp(&b.rank()),
-        }
-    }
-}
-
-impl Hash for Datum {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.rank().hash(state);
-        match self {
-            Self::Null => {}
-            Self::Bool(v) => v.hash(state),
-            Self::Int(v) => v.hash(state),
-            Self::Oid(v) => i64::from(*v).hash(state),
-            Self::Float(v) if v.is_nan() => 0u8.hash(state),
-            Self::Float(v) => (v + 0.0).to_bits().hash(state),
-            Self::Decimal(d) => d.hash(state),
-            Self::Text(v) => v.hash(state),
-            Self::Bytes(v) | Self::Enum(_, v) => v.hash(state),
-            Self::Date(v) => v.hash(state),
-            Self::Time(v) | Self::Timestamp(v) | Self::TimestampTz(v) => v.hash(state),
-            Self::Interval(v) => v.total_micros().hash(state),
-            Self::Uuid(v) => v.hash(state),
-            Self::Json(v) => v.hash(state),
-            Self::Array(v) => v.items.hash(state),
-            Self::Record(v) => v.values.hash(state),
-        }
     }
 }

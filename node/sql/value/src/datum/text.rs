@@ -3,9 +3,12 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::{Datum, Decimal, FormatSettings, Interval, array, datetime, json};
+use super::{
+    ArrayValue, Datum, Decimal, FormatSettings, Inet, Interval, RelationNames, bits, datetime, json,
+};
 use crate::enums;
 use crate::error::{Result, SqlError, SqlState};
+use crate::semantics::Semantics;
 use crate::system_names::{schema_name, schema_oid};
 use crate::types::SqlType;
 
@@ -33,7 +36,7 @@ impl Datum {
                 out.push_str(&format_float(*v, ty == SqlType::Float4, settings.extra_float_digits));
             }
             Self::Decimal(d) => push_display(out, d),
-            Self::Text(s) => out.push_str(s),
+            Self::Text(s) | Self::JsonText(s) => out.push_str(s),
             Self::Bytes(b) if settings.escape_bytes => push_escaped(out, b),
             Self::Bytes(b) => {
                 out.push_str("\\x");
@@ -41,12 +44,18 @@ impl Datum {
             }
             Self::Date(d) => datetime::format_date(out, *d),
             Self::Time(t) => datetime::format_time(out, *t),
+            Self::TimeTz(time, offset) => {
+                datetime::format_time(out, *time);
+                out.push_str(&datetime::offset_text(*offset));
+            }
             Self::Timestamp(t) => datetime::format_timestamp(out, *t, None),
             Self::TimestampTz(t) => datetime::format_timestamp(out, *t, Some(&settings.zone)),
             Self::Interval(i) if settings.iso_intervals => i.push_iso(out),
             Self::Interval(i) => push_display(out, i),
             Self::Uuid(u) => push_display(out, &uuid::Uuid::from_bytes(*u).hyphenated()),
-            Self::Json(v) => out.push_str(&v.to_string()),
+            Self::Json(v) => push_display(out, &v.display(settings.semantics)),
+            Self::Inet(address) => out.push_str(&address.text(ty)),
+            Self::Bits(bits) => out.extend(bits.iter().map(|bit| if *bit { '1' } else { '0' })),
             Self::Enum(ty, key) => out.push_str(enums::label(*ty, key, settings.enums.as_deref())),
             Self::Record(record) => record.encode_text(settings, out),
             Self::Array(a) if matches!(ty, SqlType::Int2Vector | SqlType::OidVector) => {
@@ -54,19 +63,7 @@ impl Datum {
                     a.items.iter().map(|it| it.to_text(a.elem, settings)).collect();
                 out.push_str(&items.join(" "));
             }
-            Self::Array(a) => {
-                out.push('{');
-                let mut item_text = String::new();
-                for (i, item) in a.items.iter().enumerate() {
-                    if i > 0 {
-                        out.push(',');
-                    }
-                    item_text.clear();
-                    item.encode_text(a.elem, settings, &mut item_text);
-                    array::push_element(out, (!item.is_null()).then_some(item_text.as_str()));
-                }
-                out.push('}');
-            }
+            Self::Array(a) => a.encode_text(settings, out),
         }
     }
 
@@ -91,12 +88,12 @@ impl Datum {
                 Self::text(text)
             }
             SqlType::Name => Self::text(truncate_name(text)),
-            SqlType::QChar => Self::text(text.chars().next().map(String::from).unwrap_or_default()),
+            SqlType::QChar => parse_char(text, settings.semantics),
             SqlType::Bool => Self::Bool(parse_bool(text).ok_or_else(|| invalid(ty, text))?),
             SqlType::Int2 | SqlType::Int4 | SqlType::Int8 => Self::Int(parse_int(ty, text)?),
             SqlType::Float4 | SqlType::Float8 => Self::Float(parse_float(ty, text)?),
             SqlType::Numeric => Self::decimal(Decimal::parse(text)?),
-            SqlType::Bytea => Self::Bytes(Arc::from(parse_bytea(text)?)),
+            SqlType::Bytea => Self::Bytes(Arc::from(parse_bytea(text, settings.semantics)?)),
             SqlType::Date => Self::Date(datetime::parse_date(text, &settings.datetime_context())?),
             SqlType::Time => Self::Time(datetime::parse_time(text, &settings.datetime_context())?),
             SqlType::Timestamp => Self::Timestamp(datetime::parse_timestamp(
@@ -112,11 +109,26 @@ impl Datum {
                     &settings.datetime_context(),
                 )?)
             }
-            SqlType::Interval => Self::Interval(Interval::parse(text, false)?),
-            SqlType::Uuid => Self::Uuid(
-                *uuid::Uuid::try_parse(text.trim()).map_err(|_| invalid(ty, text))?.as_bytes(),
-            ),
+            SqlType::Interval => {
+                Self::Interval(Interval::parse(text, settings.semantics.is_postgres())?)
+            }
+            SqlType::TimeTz => {
+                let context = settings.datetime_context();
+                let (time, offset) =
+                    datetime::parse_time_with_zone(text, &context, &settings.zone)?;
+                Self::TimeTz(time, offset)
+            }
+            SqlType::Uuid => {
+                Self::Uuid(parse_uuid(text, settings.semantics).ok_or_else(|| invalid(ty, text))?)
+            }
             SqlType::Jsonb => Self::json(json::parse(text)?),
+            SqlType::Json => json::raw::check(text).map(|()| Self::JsonText(text.into()))?,
+            SqlType::JsonPath => {
+                let missing = || SqlError::unsupported("a jsonpath in this place");
+                Self::text(settings.jsonpath_input.ok_or_else(missing)?(text)?)
+            }
+            SqlType::Inet | SqlType::Cidr => Self::Inet(Inet::parse(text, ty)?),
+            SqlType::Bit | SqlType::Varbit => Self::Bits(bits::parse(text)?),
             SqlType::Oid
             | SqlType::Regclass
             | SqlType::Regproc
@@ -136,18 +148,50 @@ impl Datum {
                     settings,
                 )?
             }
-            SqlType::Array(elem) => {
-                let items = array::split(text)?
-                    .into_iter()
-                    .map(|item| match item {
-                        None => Ok(Self::Null),
-                        Some(item) => Self::decode_text(*elem, &item, settings),
-                    })
-                    .collect::<Result<Vec<_>>>()?;
-                Self::array(*elem, items)
-            }
+            SqlType::Array(elem) => ArrayValue::decode_text(*elem, text, settings)?.into(),
         })
     }
+
+    /// Returns the `"char"` with a byte. One that is not ASCII is held as an octal escape.
+    pub fn char_of_byte(byte: u8) -> Self {
+        match byte {
+            0 => Self::text(""),
+            1..0x80 => Self::text(char::from(byte).to_string()),
+            _ => Self::text(format!("\\{byte:03o}")),
+        }
+    }
+}
+
+/// Returns the byte of a `"char"`, which is the first one of a text that is no octal escape.
+pub(crate) fn char_byte(text: &str) -> u8 {
+    match text.as_bytes() {
+        [b'\\', a @ b'0'..=b'7', b @ b'0'..=b'7', c @ b'0'..=b'7'] => {
+            (a - b'0') << 6 | (b - b'0') << 3 | (c - b'0')
+        }
+        bytes => bytes.first().copied().unwrap_or(0),
+    }
+}
+
+fn parse_char(text: &str, semantics: Semantics) -> Datum {
+    match text.chars().next() {
+        Some(first) if !first.is_ascii() && !semantics.is_postgres() => {
+            Datum::text(first.to_string())
+        }
+        _ => Datum::char_of_byte(char_byte(text)),
+    }
+}
+
+/// Parses a UUID. PostgreSQL allows braces, and a hyphen after any group of four digits.
+fn parse_uuid(text: &str, semantics: Semantics) -> Option<[u8; 16]> {
+    if !semantics.is_postgres()
+        && let Ok(uuid) = uuid::Uuid::try_parse(text.trim())
+    {
+        return Some(uuid.into_bytes());
+    }
+    let bare = text.strip_prefix('{').and_then(|it| it.strip_suffix('}')).unwrap_or(text);
+    let is_grouped = bare.split('-').all(|it| !it.is_empty() && it.len() % 4 == 0);
+    let digits = Some(bare.replace('-', "")).filter(|it| is_grouped && it.len() == 32)?;
+    uuid::Uuid::try_parse(&digits).ok().map(uuid::Uuid::into_bytes)
 }
 
 /// Whether a type shows an OID as a name, and the invalid OID as `-`.
@@ -162,6 +206,13 @@ fn parse_oid(ty: SqlType, text: &str, settings: &FormatSettings) -> Result<u32> 
     if let Ok(oid) = name.parse::<u32>() {
         return Ok(oid);
     }
+    if ty == SqlType::Oid && settings.semantics.is_postgres() {
+        let number = parse_int(SqlType::Int8, text).map_err(|error| match error.code {
+            SqlState::INVALID_TEXT => invalid(ty, text),
+            _ => out_of_range(ty, text),
+        })?;
+        return i32::try_from(number).map(i32::cast_unsigned).map_err(|_| out_of_range(ty, text));
+    }
     if name == "-" && has_names(ty) {
         return Ok(0);
     }
@@ -174,7 +225,7 @@ fn parse_oid(ty: SqlType, text: &str, settings: &FormatSettings) -> Result<u32> 
             (names.and_then(|it| it.function_oid(name)), SqlState::UNDEFINED_FUNCTION, "function")
         }
         SqlType::Regtype => {
-            let built_in = type_oid(name, names.map_or(SqlType::Int8, |it| it.integer_type()));
+            let built_in = type_oid(name, names);
             (built_in.or_else(|| names?.type_oid(name)), SqlState::UNDEFINED_OBJECT, "type")
         }
         SqlType::Regprocedure => {
@@ -202,7 +253,7 @@ fn overload_oid(text: &str, settings: &FormatSettings) -> Result<Option<u32>> {
 }
 
 /// The pseudo-types, which appear in function signatures but not in columns.
-const PSEUDO_TYPES: [(u32, &str); 7] = [
+const PSEUDO_TYPES: [(u32, &str); 10] = [
     (2249, "record"),
     (2275, "cstring"),
     (2276, "any"),
@@ -210,6 +261,9 @@ const PSEUDO_TYPES: [(u32, &str); 7] = [
     (2279, "trigger"),
     (2281, "internal"),
     (2283, "anyelement"),
+    (2776, "anynonarray"),
+    (5077, "anycompatible"),
+    (5078, "anycompatiblearray"),
 ];
 
 /// Removes the modifiers from a type name such as `timestamp(3) with time zone`, and normalizes
@@ -229,8 +283,10 @@ fn without_modifiers(name: &str) -> Option<String> {
     Some(name.split_whitespace().collect::<Vec<_>>().join(" ").replace(" [", "["))
 }
 
-/// Resolves the name of a built-in type. `integer` is the type that has that name in the dialect.
-fn type_oid(name: &str, integer: SqlType) -> Option<u32> {
+/// Resolves the name of a built-in type, by the dialect of `names`.
+fn type_oid(name: &str, names: Option<&dyn RelationNames>) -> Option<u32> {
+    let integer = names.map_or(SqlType::Int8, RelationNames::integer_type);
+    let has_json = names.is_some_and(|it| it.json_type() == SqlType::Json);
     let name = without_modifiers(&name.to_ascii_lowercase())?;
     match name.as_str() {
         "int" | "integer" => return Some(integer.oid()),
@@ -244,6 +300,7 @@ fn type_oid(name: &str, integer: SqlType) -> Option<u32> {
     // Try the name with its quotes first, because `"char"` differs from `char`.
     let bare = name.replace('"', "");
     let ty = SqlType::from_name(name).or_else(|| SqlType::from_name(&bare));
+    let ty = ty.map(|ty| if has_json { ty } else { ty.json_as_jsonb() });
     ty.map(SqlType::oid).or_else(|| PSEUDO_TYPES.iter().find(|it| it.1 == bare).map(|it| it.0))
 }
 
@@ -330,9 +387,7 @@ pub fn parse_bool(text: &str) -> Option<bool> {
 }
 
 fn parse_int(ty: SqlType, text: &str) -> Result<i64> {
-    let trimmed = text.trim();
-    let body = trimmed.strip_prefix('+').unwrap_or(trimmed);
-    let value = match body.parse::<i64>() {
+    let value = match text.trim().parse::<i64>() {
         Ok(value) => value,
         Err(error) => {
             return Err(match error.kind() {
@@ -352,11 +407,11 @@ fn parse_float(ty: SqlType, text: &str) -> Result<f64> {
     let value = match lower.as_str() {
         "infinity" | "inf" | "+infinity" | "+inf" => return Ok(f64::INFINITY),
         "-infinity" | "-inf" => return Ok(f64::NEG_INFINITY),
-        "nan" => return Ok(f64::NAN),
+        "nan" | "+nan" | "-nan" => return Ok(f64::NAN),
         _ if lower.contains(['n', 'i']) => return Err(invalid(ty, text)),
+        _ if ty == SqlType::Float4 => trimmed.parse::<f32>().map_err(|_| invalid(ty, text))?.into(),
         _ => trimmed.parse::<f64>().map_err(|_| invalid(ty, text))?,
     };
-    let value = if ty == SqlType::Float4 { crate::cast::round_float4(value) } else { value };
     let all_zero = trimmed
         .split(['e', 'E'])
         .next()
@@ -371,23 +426,42 @@ fn parse_float(ty: SqlType, text: &str) -> Result<f64> {
 }
 
 /// Reads `\x` hex or the escape form of bytea.
-fn parse_bytea(text: &str) -> Result<Vec<u8>> {
-    let bad = || SqlError::new(SqlState::INVALID_TEXT, "invalid input syntax for type bytea");
-    if let Some(hex) = text.strip_prefix("\\x").or_else(|| text.strip_prefix("\\X")) {
-        let digits: Vec<u8> = hex
-            .bytes()
-            .filter(|b| !b.is_ascii_whitespace())
-            .map(|b| char::from(b).to_digit(16).and_then(|d| u8::try_from(d).ok()).ok_or_else(bad))
-            .collect::<Result<_>>()?;
-        let (pairs, rest) = digits.as_chunks::<2>();
-        if !rest.is_empty() {
-            return Err(SqlError::new(
-                SqlState::INVALID_TEXT,
-                "invalid hexadecimal data: odd number of digits",
-            ));
+fn parse_bytea(text: &str, semantics: Semantics) -> Result<Vec<u8>> {
+    let upper = text.strip_prefix("\\X").filter(|_| !semantics.is_postgres());
+    text.strip_prefix("\\x")
+        .or(upper)
+        .map_or_else(|| parse_escaped(text), |it| parse_hex(it, semantics))
+}
+
+/// Reads hexadecimal digits as bytes. PostgreSQL allows whitespace only between pairs.
+pub fn parse_hex(hex: &str, semantics: Semantics) -> Result<Vec<u8>> {
+    let state = match semantics {
+        Semantics::Cockroach => SqlState::INVALID_TEXT,
+        Semantics::Postgres => SqlState::INVALID_PARAMETER_VALUE,
+    };
+    let (mut bytes, mut high) = (Vec::with_capacity(hex.len() / 2), None);
+    for c in hex.chars() {
+        if c.is_ascii_whitespace() && (high.is_none() || !semantics.is_postgres()) {
+            continue;
         }
-        return Ok(pairs.iter().map(|[high, low]| high << 4 | low).collect());
+        let digit = c
+            .to_digit(16)
+            .and_then(|it| u8::try_from(it).ok())
+            .ok_or_else(|| SqlError::new(state, format!("invalid hexadecimal digit: \"{c}\"")))?;
+        match high.take() {
+            Some(high) => bytes.push(high << 4 | digit),
+            None => high = Some(digit),
+        }
     }
+    match high {
+        None => Ok(bytes),
+        Some(_) => Err(SqlError::new(state, "invalid hexadecimal data: odd number of digits")),
+    }
+}
+
+/// Reads the escape form of bytea.
+pub fn parse_escaped(text: &str) -> Result<Vec<u8>> {
+    let bad = || SqlError::new(SqlState::INVALID_TEXT, "invalid input syntax for type bytea");
     let mut out = Vec::with_capacity(text.len());
     let mut bytes = text.bytes();
     while let Some(b) = bytes.next() {

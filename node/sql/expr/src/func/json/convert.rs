@@ -1,36 +1,23 @@
 //! Conversion between SQL values and JSON.
 
-use crdb_value::{Datum, Json, Result, SqlType as S, json};
+use crdb_value::{Datum, Dimension, FormatSettings, Json, Result, Semantics, SqlType as S, json};
 
-use crate::EvalCtx;
-
-/// Converts a SQL value to JSON.
-pub fn to_json(ctx: &EvalCtx<'_>, value: &Datum) -> Result<Json> {
-    Ok(match value {
-        Datum::Null => Json::Null,
-        Datum::Bool(b) => Json::Bool(*b),
-        Datum::Int(i) => Json::Number((*i).into()),
-        Datum::Oid(i) => Json::Number(i64::from(*i).into()),
-        Datum::Json(v) => v.as_ref().clone(),
+/// Converts a scalar of type `ty`. Returns its text, and whether that is a string and not JSON.
+fn scalar(format: &FormatSettings, value: &Datum, ty: S) -> (String, bool) {
+    let text = value.to_text(ty, format);
+    match value {
+        Datum::Null => ("null".to_owned(), false),
+        Datum::Bool(value) => (value.to_string(), false),
+        Datum::Oid(_) if ty == S::Oid && !format.semantics.is_postgres() => (text, false),
+        Datum::Int(_) | Datum::Json(_) | Datum::JsonText(_) => (text, false),
+        // NaN and the infinities are no JSON numbers.
         Datum::Float(_) | Datum::Decimal(_) => {
-            let shown = value.to_text(S::Float8, &ctx.env.format);
-            // NaN and the infinities are no JSON numbers.
-            json::parse(&shown).unwrap_or(Json::String(shown))
+            let is_word = text.contains(['N', 'I']);
+            (text, is_word)
         }
-        Datum::Timestamp(_) | Datum::TimestampTz(_) => {
-            Json::String(iso_8601(&value.to_text(S::Text, &ctx.env.format)))
-        }
-        Datum::Array(a) => {
-            Json::Array(a.items.iter().map(|i| to_json(ctx, i)).collect::<Result<_>>()?)
-                .checked()?
-        }
-        Datum::Record(record) => {
-            let pairs = record.fields.iter().zip(&record.values);
-            let pairs = pairs.map(|((name, _), value)| Ok((name.clone(), to_json(ctx, value)?)));
-            Json::Object(pairs.collect::<Result<_>>()?).checked()?
-        }
-        other => Json::String(other.to_text(S::Text, &ctx.env.format)),
-    })
+        Datum::Timestamp(_) | Datum::TimestampTz(_) => (iso_8601(&text), true),
+        _ => (text, true),
+    }
 }
 
 /// Converts a timestamp's text to ISO 8601: a `T` before the time, and minutes in the offset.
@@ -41,16 +28,95 @@ fn iso_8601(text: &str) -> String {
     format!("{date}T{time}{}{era}", if whole_hours { ":00" } else { "" })
 }
 
+/// Nests `items` by an array's dimensions. `list` builds one level from its parts.
+fn nested<T>(mut items: Vec<T>, dimensions: &[Dimension], list: fn(Vec<T>) -> T) -> Vec<T> {
+    for dimension in dimensions.iter().skip(1).rev() {
+        let mut rest = items.into_iter().peekable();
+        let part =
+            || rest.peek().is_some().then(|| list(rest.by_ref().take(dimension.length).collect()));
+        items = std::iter::from_fn(part).collect();
+    }
+    items
+}
+
+/// Converts a SQL value of type `ty` to `jsonb`.
+pub fn to_jsonb(format: &FormatSettings, value: &Datum, ty: S) -> Result<Json> {
+    match value {
+        Datum::Json(value) => Ok(Json::clone(value)),
+        Datum::Int(value) => Ok(Json::Number((*value).into())),
+        Datum::Array(array) => {
+            let items = array.items.iter().map(|it| to_jsonb(format, it, array.elem));
+            Json::Array(nested(items.collect::<Result<_>>()?, &array.dimensions(), Json::Array))
+                .checked()
+        }
+        Datum::Record(record) => {
+            let pairs = record.fields.iter().zip(&record.values);
+            let pairs =
+                pairs.map(|((name, spec), it)| Ok((name.clone(), to_jsonb(format, it, spec.ty)?)));
+            Json::Object(pairs.collect::<Result<_>>()?).checked()
+        }
+        _ => match scalar(format, value, ty) {
+            (text, true) => Ok(Json::String(text)),
+            (text, false) => json::parse(&text),
+        },
+    }
+}
+
+/// Converts a SQL value of type `ty` to the text of a `json`. `separator` stands between its
+/// outermost members.
+pub(crate) fn to_json_text(
+    format: &FormatSettings,
+    value: &Datum,
+    ty: S,
+    separator: &str,
+) -> String {
+    match value {
+        Datum::Array(array) => {
+            let items = array.items.iter().map(|it| to_json_text(format, it, array.elem, ","));
+            let items =
+                nested(items.collect(), &array.dimensions(), |it| format!("[{}]", it.join(",")));
+            format!("[{}]", items.join(separator))
+        }
+        Datum::Record(record) => {
+            let members = record.fields.iter().zip(&record.values).map(|((name, spec), it)| {
+                format!("{}:{}", json::quoted(name), to_json_text(format, it, spec.ty, ","))
+            });
+            format!("{{{}}}", Vec::from_iter(members).join(separator))
+        }
+        _ => match scalar(format, value, ty) {
+            (text, true) => json::quoted(&text),
+            (text, false) => text,
+        },
+    }
+}
+
+/// Converts a value to the key of an object.
+pub(crate) fn to_key(format: &FormatSettings, value: &Datum, ty: S) -> Result<String> {
+    let invalid = crate::func::builtin::invalid;
+    match value {
+        Datum::Null => Err(invalid("the key of a JSON object must not be null")),
+        Datum::Array(_) | Datum::Json(_) | Datum::JsonText(_) | Datum::Record(_) => {
+            Err(invalid("key value must be scalar, not array, composite, or json"))
+        }
+        _ if format.semantics.is_postgres() => Ok(scalar(format, value, ty).0),
+        _ => Ok(value.to_text(ty, format)),
+    }
+}
+
 /// Returns the JSON value of a datum. Overload resolution guarantees its type.
 pub(in crate::func) fn value_of(datum: &Datum) -> &Json {
     if let Datum::Json(value) = datum { value } else { &Json::Null }
 }
 
+pub(super) fn json_at(args: &[Datum], i: usize) -> &Json {
+    args.get(i).map_or(&Json::Null, value_of)
+}
+
 /// Converts a JSON value to text, as `->>` does.
-pub fn as_text(value: &Json) -> Datum {
+pub(super) fn as_text(value: &Json, semantics: Semantics) -> Datum {
     match value {
         Json::Null => Datum::Null,
         Json::String(text) => Datum::text(text.as_str()),
-        other => Datum::text(other.to_string()),
+        other => Datum::text(other.display(semantics).to_string()),
     }
 }

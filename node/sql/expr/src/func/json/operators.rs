@@ -2,11 +2,11 @@
 
 use std::slice;
 
-use crdb_value::{Datum, Json, Result, SqlType as S};
+use crdb_value::{Datum, Json, Result, Semantics, SqlType as S};
 
 use super::convert::{as_text, value_of};
-use super::path::{self, Edit, invalid};
-use crate::func::builtin::{BinaryFn, OperatorFn};
+use super::path::{self, Edit};
+use crate::func::builtin::{BinaryFn, OperatorFn, invalid};
 
 /// Resolves the JSONB operator `name` for the operand types, if there is one.
 pub(in crate::func) fn find(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
@@ -19,18 +19,33 @@ pub(in crate::func) fn find(name: &'static str, l: S, r: S) -> Option<BinaryFn> 
         "<@" if both => (S::Jsonb, S::Bool, |_, l, r| Ok(contains(r, l))),
         _ if l != S::Jsonb => return None,
         "->" => (key, S::Jsonb, |_, l, r| Ok(member(l, r).map_or(Datum::Null, to_datum))),
-        "->>" => (key, S::Text, |_, l, r| Ok(member(l, r).map_or(Datum::Null, as_text))),
+        "->>" => (key, S::Text, |_, l, r| text(member(l, r), Semantics::Cockroach)),
         "#>" => (texts, S::Jsonb, |_, l, r| Ok(at_path(l, r).map_or(Datum::Null, to_datum))),
-        "#>>" => (texts, S::Text, |_, l, r| Ok(at_path(l, r).map_or(Datum::Null, as_text))),
+        "#>>" => (texts, S::Text, |_, l, r| text(at_path(l, r), Semantics::Cockroach)),
         "?" => (S::Text, S::Bool, |_, l, r| Ok(Datum::Bool(keys_present(l, r).any(|yes| yes)))),
         "?|" => (texts, S::Bool, |_, l, r| Ok(Datum::Bool(keys_present(l, r).any(|yes| yes)))),
         "?&" => (texts, S::Bool, |_, l, r| Ok(Datum::Bool(keys_present(l, r).all(|yes| yes)))),
         "-" if matches!(r, S::Array(_)) => (texts, S::Jsonb, |_, l, r| remove(value_of(l), r)),
         "-" => (key, S::Jsonb, |_, l, r| remove(value_of(l), r)),
-        "#-" => (texts, S::Jsonb, |_, l, r| path::edit(value_of(l), steps(r), Edit::Remove)),
+        "#-" => {
+            (texts, S::Jsonb, |_, l, r| path::edit(value_of(l), path::steps_of(r)?, Edit::Remove))
+        }
         _ => return None,
     };
-    Some(BinaryFn { name, left: S::Jsonb, right, result, f })
+    Some(BinaryFn::new(name, [S::Jsonb, right, result], f))
+}
+
+/// Returns the variant of an operator for PostgreSQL's semantics, if it has one.
+pub(in crate::func) fn postgres_variant(name: &str) -> Option<OperatorFn> {
+    Some(match name {
+        "->>" => |_, l, r| text(member(l, r), Semantics::Postgres),
+        "#>>" => |_, l, r| text(at_path(l, r), Semantics::Postgres),
+        _ => return None,
+    })
+}
+
+fn text(value: Option<&Json>, semantics: Semantics) -> Result<Datum> {
+    Ok(value.map_or(Datum::Null, |it| as_text(it, semantics)))
 }
 
 /// Returns the elements of an array of keys, or a single key as a slice.
@@ -103,7 +118,8 @@ fn concat(a: &Json, b: &Json) -> Result<Datum> {
 }
 
 fn remove(value: &Json, keys: &Datum) -> Result<Datum> {
-    let is_named = |text: &str| steps(keys).iter().any(|key| key.as_str() == Some(text));
+    let named = path::steps_of(keys)?;
+    let is_named = |text: &str| named.iter().any(|key| key.as_str() == Some(text));
     let mut value = value.clone();
     match (&mut value, keys) {
         (Json::Array(items), Datum::Int(index)) => path::edit_item(items, *index, Edit::Remove),

@@ -2,9 +2,22 @@
 
 use crdb_value::{Datum, Json, Result, SqlError, SqlState};
 
-/// Returns the error for an invalid argument (22023).
-pub(super) fn invalid(message: &str) -> SqlError {
-    SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
+use crate::func::builtin::invalid;
+
+/// Reads a step of a path as the index of an array.
+pub(super) fn index_of(step: &str) -> Option<i64> {
+    step.trim_ascii_start().parse().ok()
+}
+
+/// Returns the elements of an array of keys or steps, which must have one dimension.
+pub(super) fn steps_of(path: &Datum) -> Result<&[Datum]> {
+    match path {
+        Datum::Array(array) if array.dimensions().len() > 1 => {
+            Err(SqlError::new(SqlState::ARRAY_SUBSCRIPT, "wrong number of array subscripts"))
+        }
+        Datum::Array(array) => Ok(&array.items),
+        key => Ok(std::slice::from_ref(key)),
+    }
 }
 
 /// Resolves an index into an array of `len` items. A negative index counts from the end.
@@ -17,7 +30,7 @@ pub(super) fn position(len: usize, index: i64) -> Option<usize> {
 pub(super) fn value_at_path<'a>(value: &'a Json, steps: &[Datum]) -> Option<&'a Json> {
     steps.iter().try_fold(value, |value, step| match value {
         Json::Object(map) => map.get(step.as_str()?),
-        Json::Array(items) => items.get(position(items.len(), step.as_str()?.parse().ok()?)?),
+        Json::Array(items) => items.get(position(items.len(), index_of(step.as_str()?)?)?),
         _ => None,
     })
 }
@@ -31,6 +44,11 @@ pub(super) enum Edit<'a> {
         value: &'a Json,
         create: bool,
     },
+    /// Adds a key that does not exist yet, or an element before or `after` another.
+    Insert {
+        value: &'a Json,
+        after: bool,
+    },
 }
 
 /// Returns an edited copy of `value`. A path that does not exist changes nothing.
@@ -38,7 +56,7 @@ pub(super) fn edit(value: &Json, steps: &[Datum], edit: Edit<'_>) -> Result<Datu
     if value.is_scalar() {
         return Err(invalid(match edit {
             Edit::Remove => "cannot delete path in scalar",
-            Edit::Set { .. } => "cannot set path in scalar",
+            Edit::Set { .. } | Edit::Insert { .. } => "cannot set path in scalar",
         }));
     }
     let mut edited = value.clone();
@@ -51,7 +69,7 @@ pub(super) fn edit(value: &Json, steps: &[Datum], edit: Edit<'_>) -> Result<Datu
         let step = step.as_str().ok_or_else(|| wrong(SqlState::NULL_NOT_ALLOWED, "null"))?;
         let index = || {
             let what = format!("not an integer: \"{step}\"");
-            step.parse::<i64>().map_err(|_| wrong(SqlState::INVALID_TEXT, &what))
+            index_of(step).ok_or_else(|| wrong(SqlState::INVALID_TEXT, &what))
         };
         let last = number == steps.len();
         here = None;
@@ -61,12 +79,16 @@ pub(super) fn edit(value: &Json, steps: &[Datum], edit: Edit<'_>) -> Result<Datu
                 here = position(items.len(), index()?).and_then(|at| items.get_mut(at));
             }
             Json::Object(map) if last => {
-                let existed = map.remove(step).is_some();
-                if let Edit::Set { value, create } = edit
-                    && (existed || create)
-                {
-                    map.insert(step.to_owned(), value.clone());
-                }
+                let added = match (edit, map.remove(step).is_some()) {
+                    (Edit::Insert { .. }, true) => {
+                        return Err(invalid("cannot replace existing key")
+                            .with_hint("Try using the function jsonb_set to replace key value."));
+                    }
+                    (Edit::Set { value, create }, existed) => (existed || create).then_some(value),
+                    (Edit::Insert { value, .. }, false) => Some(value),
+                    (Edit::Remove, _) => None,
+                };
+                map.extend(added.map(|it| (step.to_owned(), it.clone())));
             }
             Json::Object(map) => here = map.get_mut(step),
             _ => {}
@@ -81,7 +103,10 @@ pub(super) fn edit_item(items: &mut Vec<Json>, index: i64, edit: Edit<'_>) {
     match (position(items.len(), index), edit) {
         (Some(at), Edit::Remove) => drop(items.remove(at)),
         (Some(at), Edit::Set { value, .. }) => drop(items.splice(at..=at, [value.clone()])),
-        (None, Edit::Set { value, create: true }) => {
+        (Some(at), Edit::Insert { value, after }) => {
+            items.insert(at + usize::from(after), value.clone())
+        }
+        (None, Edit::Set { value, create: true } | Edit::Insert { value, .. }) => {
             items.insert(if index < 0 { 0 } else { items.len() }, value.clone());
         }
         (None, _) => {}

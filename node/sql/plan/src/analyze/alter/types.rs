@@ -177,7 +177,9 @@ impl Drafter<'_> {
         let (new, mut analyzer) = (column.spec.ty, self.analyzer());
         analyzer.default_sequences.clone_from(&column.sequences);
         let clause = Clause::Plain("DEFAULT expressions");
-        let found = analyzer.expr(&mut Scope::default(), &parse_stored(text)?, clause)?.ty();
+        let found = analyzer
+            .as_stored(&parse_stored(text)?, |it, e| it.expr(&mut Scope::default(), e, clause))?
+            .ty();
         // A literal without a type was a value of the old type.
         let from = if found == SqlType::Unknown { old.ty } else { found };
         if from != new && cast_context(from, new).is_none_or(|it| it > CastContext::Assignment) {

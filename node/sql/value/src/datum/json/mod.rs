@@ -1,12 +1,13 @@
 //! JSONB values: their order, size and text.
 //!
-//! Numbers are NUMERICs, so they keep every digit and their scale. Keys are unique and sorted by
-//! their bytes, as in CockroachDB.
+//! Numbers are NUMERICs, so they keep every digit and their scale. Keys are unique, and stored in
+//! the order of their bytes, as in CockroachDB. PostgreSQL's semantics show shorter ones first.
 //!
 //! Invariant: no value nests deeper than `MAX_DEPTH`. Whatever puts one value into another calls
 //! [`Json::checked`]; otherwise a row could be written that cannot be read again.
 
 mod parse;
+pub mod raw;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ pub use parse::{parse, parse_stored};
 
 use super::Decimal;
 use crate::error::{Result, SqlError, SqlState};
+use crate::semantics::Semantics;
 
 /// The maximum nesting depth of arrays and objects. It is part of the stored format, so it is not
 /// configurable.
@@ -85,7 +87,8 @@ impl Json {
         }
     }
 
-    fn rank(&self) -> u8 {
+    /// Returns the position of the value's kind in the order of values.
+    pub fn rank(&self) -> u8 {
         match self {
             Self::Null => 0,
             Self::String(_) => 1,
@@ -96,27 +99,65 @@ impl Json {
         }
     }
 
-    fn write(&self, f: &mut fmt::Formatter<'_>, level: usize) -> fmt::Result {
+    /// Returns the text form. `{:#}` gives that of `jsonb_pretty`.
+    pub fn display(&self, semantics: Semantics) -> impl fmt::Display {
+        fmt::from_fn(move |f| self.write(f, (0, semantics)))
+    }
+
+    fn write(&self, f: &mut fmt::Formatter<'_>, place: (usize, Semantics)) -> fmt::Result {
         match self {
             Self::Null => f.write_str("null"),
             Self::Bool(value) => write!(f, "{value}"),
             Self::Number(value) => write!(f, "{value}"),
-            Self::String(text) => write_string(f, text),
+            Self::String(text) => f.write_str(&quoted(text)),
             Self::Array(items) => {
-                write_members(f, ['[', ']'], items.iter().map(|item| (None, item)), level)
+                write_members(f, ['[', ']'], items.iter().map(|item| (None, item)), place)
             }
             Self::Object(map) => {
-                write_members(f, ['{', '}'], map.iter().map(|(key, v)| (Some(key), v)), level)
+                let members = members(map, place.1).into_iter().map(|(key, v)| (Some(key), v));
+                write_members(f, ['{', '}'], members, place)
             }
         }
     }
+
+    /// Compares in PostgreSQL's order, in which an empty array at the top is the smallest value.
+    pub(super) fn postgres_cmp(&self, other: &Self) -> Ordering {
+        let is_empty = |it: &Self| matches!(it, Self::Array(items) if items.is_empty());
+        is_empty(other).cmp(&is_empty(self)).then_with(|| self.postgres_cmp_nested(other))
+    }
+
+    fn postgres_cmp_nested(&self, other: &Self) -> Ordering {
+        let differing = match (self, other) {
+            (Self::Array(a), Self::Array(b)) if a.len() == b.len() => {
+                a.iter().zip(b).map(|(a, b)| a.postgres_cmp_nested(b)).find(|it| it.is_ne())
+            }
+            (Self::Object(a), Self::Object(b)) if a.len() == b.len() => {
+                let [a, b] = [a, b].map(|it| members(it, Semantics::Postgres));
+                let pairs = a.into_iter().zip(b);
+                pairs
+                    .map(|(a, b)| a.0.cmp(b.0).then_with(|| a.1.postgres_cmp_nested(b.1)))
+                    .find(|it| it.is_ne())
+            }
+            _ => return self.cmp(other),
+        };
+        differing.unwrap_or(Ordering::Equal)
+    }
+}
+
+/// Lists the members of an object in the order in which they are shown.
+pub fn members(map: &BTreeMap<String, Json>, semantics: Semantics) -> Vec<(&String, &Json)> {
+    let mut members = Vec::from_iter(map);
+    if semantics.is_postgres() {
+        members.sort_by_key(|(key, _)| key.len());
+    }
+    members
 }
 
 fn write_members<'a>(
     f: &mut fmt::Formatter<'_>,
     [open, close]: [char; 2],
     members: impl Iterator<Item = (Option<&'a String>, &'a Json)>,
-    level: usize,
+    (level, semantics): (usize, Semantics),
 ) -> fmt::Result {
     let new_line = |f: &mut fmt::Formatter<'_>, level: usize| {
         if f.alternate() { write!(f, "\n{:1$}", "", 4 * level) } else { Ok(()) }
@@ -128,23 +169,24 @@ fn write_members<'a>(
         }
         new_line(f, level + 1)?;
         if let Some(key) = key {
-            write_string(f, key)?;
+            f.write_str(&quoted(key))?;
             f.write_str(": ")?;
         }
-        value.write(f, level + 1)?;
+        value.write(f, (level + 1, semantics))?;
     }
     new_line(f, level)?;
     f.write_char(close)
 }
 
-fn write_string(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
-    f.write_str(&serde_json::to_string(text).map_err(|_| fmt::Error)?)
+/// Returns a string in quotes, with JSON's escapes.
+pub fn quoted(text: &str) -> String {
+    serde_json::to_string(text).unwrap_or_default()
 }
 
-/// PostgreSQL's text form; `{:#}` gives that of `jsonb_pretty`.
+/// The stored text form.
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write(f, 0)
+        self.write(f, (0, Semantics::Cockroach))
     }
 }
 
@@ -154,7 +196,7 @@ impl PartialOrd for Json {
     }
 }
 
-/// PostgreSQL's order: by kind, then by the number of members, then member by member.
+/// The order of stored keys: by kind, then by the number of members, then member by member.
 impl Ord for Json {
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {

@@ -90,17 +90,8 @@ impl Parser<'_> {
     }
 
     fn number(&mut self) -> Result<Decimal> {
-        let end = self.rest.find(|c: char| !c.is_ascii_digit() && !"+-.eE".contains(c));
-        let (token, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
-        let unsigned = token.strip_prefix('-').unwrap_or(token);
-        let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
-        let exponent = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
-        let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-        let padded = whole.len() > 1 && whole.starts_with('0');
-        if padded || ![whole, fraction, exponent].into_iter().all(is_digits) {
-            return Err(self.expected("a number"));
-        }
+        let (token, exponent, rest) =
+            split_number(self.rest).ok_or_else(|| self.expected("a number"))?;
         let number = Decimal::parse(token)?;
         let left = exponent.parse().ok().and_then(|zeros| self.zeros_left.checked_sub(zeros));
         self.zeros_left = left.ok_or_else(|| {
@@ -120,13 +111,31 @@ impl Parser<'_> {
     }
 
     fn expected(&self, what: &str) -> SqlError {
-        let detail = match self.rest {
-            "" => "The input string ended unexpectedly.".to_owned(),
-            rest => format!("Expected {what}, but found \"{rest:.20}\"."),
-        };
-        SqlError::new(SqlState::INVALID_TEXT, "invalid input syntax for type json")
-            .with_detail(detail)
+        expected_error(what, self.rest)
     }
+}
+
+/// Splits off a leading number. Returns it, the digits of its exponent, and the rest of the text.
+pub(super) fn split_number(text: &str) -> Option<(&str, &str, &str)> {
+    let end = text.find(|c: char| !c.is_ascii_digit() && !"+-.eE".contains(c));
+    let (token, rest) = text.split_at(end.unwrap_or(text.len()));
+    let unsigned = token.strip_prefix('-').unwrap_or(token);
+    let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
+    let exponent = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+    let is_padded = whole.len() > 1 && whole.starts_with('0');
+    (!is_padded && [whole, fraction, exponent].into_iter().all(is_digits))
+        .then_some((token, exponent, rest))
+}
+
+/// Returns the error for a text whose `rest` does not begin with `what`.
+pub(super) fn expected_error(what: &str, rest: &str) -> SqlError {
+    let detail = match rest {
+        "" => "The input string ended unexpectedly.".to_owned(),
+        rest => format!("Expected {what}, but found \"{rest:.20}\"."),
+    };
+    SqlError::new(SqlState::INVALID_TEXT, "invalid input syntax for type json").with_detail(detail)
 }
 
 #[cfg(test)]
@@ -142,6 +151,7 @@ mod tests {
             text in r#"(\[|\]|\{|\}|,|:| |-|\.|0|1|e1 |"a"|"\\n"|"|null|\{"k":){0,7}"#
         ) {
             let ours = parse(&text);
+            prop_assert_eq!(ours.is_ok(), super::super::raw::check(&text).is_ok());
             prop_assert_eq!(ours.is_ok(), text.parse::<serde_json::Value>().is_ok());
             if let Ok(value) = ours {
                 prop_assert_eq!(parse_stored(&value.to_string()), Ok(value));

@@ -1,0 +1,165 @@
+//! The construction of times from their fields, and their conversion between time zones.
+
+use crdb_value::civil::{
+    DAY, HOUR, MAX_DATE, MIN_DATE, MINUTE, PG_EPOCH_DAYS, SECOND, days_from_civil, days_in_month,
+};
+use crdb_value::datetime::{self, TS_INFINITY, TS_NEG_INFINITY, ZoneSyntax};
+use crdb_value::{Datum, Interval, Result, SqlError, SqlState, SqlType as S};
+use jiff::tz::TimeZone;
+
+use super::arithmetic::{checked, interval, is_infinite, micros_at, out_of_range};
+use crate::EvalCtx;
+use crate::func::builtin::t::{FLOAT, INT, INT4, INTERVAL, TEXT, TIMETZ, TS, TSTZ};
+use crate::func::builtin::{Builtin, float_at, int_at, invalid};
+
+fn field_error(what: &str) -> SqlError {
+    SqlError::new(SqlState::DATETIME_OVERFLOW, format!("{what} field value out of range"))
+}
+
+/// Returns the days since 1970 of a date, unless it is out of range. Year 0 is 1 BC.
+pub(in crate::func) fn date_of(year: i64, month: u32, day: u32) -> Result<i32> {
+    let days =
+        i32::try_from(year).ok().and_then(|_| days_from_civil(year, month, day).try_into().ok());
+    let days = days.filter(|it| (MIN_DATE..=MAX_DATE).contains(it));
+    days.ok_or_else(|| SqlError::new(SqlState::DATETIME_OVERFLOW, "date out of range"))
+}
+
+/// Reads a year, a month and a day. A negative year is one BC.
+fn date(args: &[Datum]) -> Result<i32> {
+    let year = Some(int_at(args, 0)).filter(|it| *it != 0).map(|it| it + i64::from(it < 0));
+    let month = u32::try_from(int_at(args, 1)).ok().filter(|it| (1..=12).contains(it));
+    let (year, month) = year.zip(month).ok_or_else(|| field_error("date"))?;
+    let day = u32::try_from(int_at(args, 2))
+        .ok()
+        .filter(|it| (1..=days_in_month(year, month)).contains(it));
+    date_of(year, month, day.ok_or_else(|| field_error("date"))?)
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "the range is checked")]
+fn micros_of(seconds: f64) -> Option<i64> {
+    let micros = (seconds * 1e6).round_ties_even();
+    (micros.abs() < 2_f64.powi(63)).then_some(micros as i64)
+}
+
+/// Reads an hour, a minute and a second.
+fn time(args: &[Datum]) -> Result<i64> {
+    let (hour, minute) = (int_at(args, 0), int_at(args, 1));
+    let is_valid = |it: &i64| {
+        (0..=24).contains(&hour) && (0..60).contains(&minute) && (0..=MINUTE).contains(it)
+    };
+    let time =
+        micros_of(float_at(args, 2)).filter(is_valid).map(|it| hour * HOUR + minute * MINUTE + it);
+    time.filter(|it| *it <= DAY).ok_or_else(|| field_error("time"))
+}
+
+fn local_timestamp(args: &[Datum]) -> Result<i64> {
+    let (days, time) = (date(args)?, time(args.get(3..).unwrap_or_default())?);
+    checked(i64::from(days).checked_mul(DAY).and_then(|it| it.checked_add(time)))
+}
+
+fn make_timestamptz(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let local = local_timestamp(args)?;
+    let zone = args.get(6).map(|it| zone(ctx, it, ZoneSyntax::MakeTimestamp)).transpose()?;
+    let utc = datetime::local_to_utc(zone.as_ref().unwrap_or(&ctx.env.format.zone), local);
+    checked(Some(utc)).map(Datum::TimestampTz)
+}
+
+fn make_interval(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let [years, months, weeks, days, hours, minutes] =
+        [0, 1, 2, 3, 4, 5].map(|at| int_at(args, at));
+    let micros =
+        micros_of(float_at(args, 6)).and_then(|it| it.checked_add(hours * HOUR + minutes * MINUTE));
+    interval(years * 12 + months, weeks * 7 + days, micros.ok_or_else(|| field_error("interval"))?)
+}
+
+fn from_epoch(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    // PostgreSQL rounds the distance from its own epoch.
+    let epoch = if ctx.is_postgres() { i64::from(PG_EPOCH_DAYS) * DAY } else { 0 };
+    Ok(Datum::TimestampTz(match float_at(args, 0) {
+        f64::INFINITY => TS_INFINITY,
+        f64::NEG_INFINITY => TS_NEG_INFINITY,
+        seconds => {
+            let since = micros_of(seconds - crdb_value::cast::int_to_float(epoch / SECOND));
+            checked(since.and_then(|it| it.checked_add(epoch)))?
+        }
+    }))
+}
+
+/// Resolves a time zone that is given by its name, or by an interval east of UTC.
+pub(super) fn zone(ctx: &EvalCtx<'_>, given: &Datum, syntax: ZoneSyntax) -> Result<TimeZone> {
+    let zone = match given {
+        Datum::Interval(Interval { months: 0, days: 0, micros }) => {
+            datetime::fixed_zone(micros / SECOND)
+        }
+        Datum::Text(name) if ctx.is_postgres() || syntax != ZoneSyntax::AtTimeZone => {
+            datetime::parse_zone_strict(name, syntax)
+        }
+        other => other.as_str().and_then(datetime::parse_zone_or_abbreviation),
+    };
+    zone.ok_or_else(|| {
+        invalid(format!("time zone \"{}\" not recognized", given.to_text(S::Text, &ctx.env.format)))
+    })
+}
+
+/// Implements AT TIME ZONE, which converts between an instant and a local time.
+fn at_zone(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let ([given, time], micros) =
+        (args.first_chunk().ok_or_else(out_of_range)?, micros_at(args, 1));
+    let zone = || zone(ctx, given, ZoneSyntax::AtTimeZone);
+    Ok(match time {
+        Datum::TimestampTz(_) if is_infinite(micros) => Datum::Timestamp(micros),
+        Datum::Timestamp(_) if is_infinite(micros) => Datum::TimestampTz(micros),
+        Datum::TimestampTz(_) => {
+            let offset = i64::from(datetime::offset_seconds(&zone()?, micros)) * SECOND;
+            Datum::Timestamp(checked(micros.checked_add(offset))?)
+        }
+        Datum::TimeTz(_, old) => {
+            let new = datetime::offset_seconds(&zone()?, ctx.env.format.now_micros);
+            Datum::TimeTz((micros + i64::from(new - old) * SECOND).rem_euclid(DAY), new)
+        }
+        _ => Datum::TimestampTz(checked(Some(datetime::local_to_utc(&zone()?, micros)))?),
+    })
+}
+
+const TIMESTAMP_FIELDS: &[&str] = &["year", "month", "mday", "hour", "min", "sec", "timezone"];
+
+pub(super) const TABLE: &[Builtin] = &[
+    Builtin::new("make_date", &[INT; 3], S::Date, |_, a| date(a).map(Datum::Date))
+        .named(&["year", "month", "day"], &[]),
+    Builtin::added("make_time", &[INT4, INT4, FLOAT], S::Time, |_, a| time(a).map(Datum::Time))
+        .named(&["hour", "min", "sec"], &[]),
+    Builtin::new("make_timestamp", &[INT, INT, INT, INT, INT, FLOAT], S::Timestamp, |_, a| {
+        local_timestamp(a).map(Datum::Timestamp)
+    })
+    .named(TIMESTAMP_FIELDS, &[]),
+    Builtin::added(
+        "make_timestamptz",
+        &[INT4, INT4, INT4, INT4, INT4, FLOAT],
+        S::TimestampTz,
+        make_timestamptz,
+    )
+    .named(TIMESTAMP_FIELDS, &[])
+    .stable(),
+    Builtin::added(
+        "make_timestamptz",
+        &[INT4, INT4, INT4, INT4, INT4, FLOAT, TEXT],
+        S::TimestampTz,
+        make_timestamptz,
+    )
+    .named(TIMESTAMP_FIELDS, &[])
+    .stable(),
+    Builtin::added(
+        "make_interval",
+        &[INT4, INT4, INT4, INT4, INT4, INT4, FLOAT],
+        S::Interval,
+        make_interval,
+    )
+    .named(&["years", "months", "weeks", "days", "hours", "mins", "secs"], &["0"; 7]),
+    Builtin::new("to_timestamp", &[FLOAT], S::TimestampTz, from_epoch).by_semantics(),
+    Builtin::new("timezone", &[TEXT, TSTZ], S::Timestamp, at_zone).by_semantics(),
+    Builtin::new("timezone", &[TEXT, TS], S::TimestampTz, at_zone).by_semantics(),
+    Builtin::new("timezone", &[INTERVAL, TSTZ], S::Timestamp, at_zone),
+    Builtin::new("timezone", &[INTERVAL, TS], S::TimestampTz, at_zone),
+    Builtin::added("timezone", &[TEXT, TIMETZ], S::TimeTz, at_zone).by_semantics().stable(),
+    Builtin::added("timezone", &[INTERVAL, TIMETZ], S::TimeTz, at_zone),
+];

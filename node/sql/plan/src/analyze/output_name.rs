@@ -1,0 +1,55 @@
+//! The names of output columns that have no alias.
+
+use crdb_settings::Dialect;
+use crdb_sqlfront::ast;
+
+use super::call::function_name;
+
+/// Returns PostgreSQL's default name for an output column without an alias.
+pub(super) fn output_name(e: &ast::Expr, dialect: Dialect) -> String {
+    let output_name = |e| output_name(e, dialect);
+    let is_exact = dialect.rules().has_postgres_grammar;
+    match e {
+        // A cast of a literal, a cast or a CASE is named after its type.
+        ast::Expr::Cast { expr, ty, .. } if !keeps_name(expr) => match ty.name.last().as_str() {
+            "int" if is_exact => "int4".to_owned(),
+            name => name.to_owned(),
+        },
+        ast::Expr::Column(reference) => reference.column().value.clone(),
+        ast::Expr::Function(call) => {
+            let name = function_name(&call.name);
+            name.rsplit('.').next().unwrap_or(&name).to_owned()
+        }
+        ast::Expr::Cast { expr, .. } => output_name(expr),
+        ast::Expr::Case { otherwise, .. } => match otherwise.as_deref() {
+            Some(otherwise) if keeps_name(otherwise) => output_name(otherwise),
+            _ => "case".to_owned(),
+        },
+        ast::Expr::Array(..) | ast::Expr::ArraySubquery(..) => "array".to_owned(),
+        ast::Expr::Exists { negated, .. } if !(*negated && is_exact) => "exists".to_owned(),
+        ast::Expr::Literal(ast::Literal::Bool(_), _) if !is_exact => "bool".to_owned(),
+        ast::Expr::Collate { expr, .. } | ast::Expr::Subscript { expr, .. } => output_name(expr),
+        ast::Expr::AtTimeZone { .. } => "timezone".to_owned(),
+        ast::Expr::Field { field, .. } => field.value.clone(),
+        ast::Expr::Row(..) => "row".to_owned(),
+        ast::Expr::Subquery(query, _) => match &query.body {
+            ast::QueryBody::Select(select) => match select.items.first() {
+                Some(ast::SelectItem::Expr { alias: Some(alias), .. }) => alias.value.clone(),
+                Some(ast::SelectItem::Expr { expr, alias: None }) => output_name(expr),
+                _ => "?column?".to_owned(),
+            },
+            _ => "?column?".to_owned(),
+        },
+        _ => "?column?".to_owned(),
+    }
+}
+
+/// Whether an expression keeps its column name when it is cast.
+fn keeps_name(e: &ast::Expr) -> bool {
+    match e {
+        ast::Expr::Cast { expr, .. } => keeps_name(expr),
+        ast::Expr::Case { otherwise, .. } => otherwise.as_deref().is_some_and(keeps_name),
+        ast::Expr::Literal(..) => false,
+        other => output_name(other, Dialect::default()) != "?column?",
+    }
+}
