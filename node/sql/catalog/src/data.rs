@@ -190,9 +190,9 @@ impl CatalogData {
         self.all_tables(database).filter(|it| it.is_view())
     }
 
-    /// Lists the views whose queries name a relation or type, oldest first.
+    /// Lists the views and materialized views that name a relation or type, oldest first.
     pub fn views_using(&self, id: u64) -> impl Iterator<Item = &Arc<TableDesc>> {
-        self.users_of(id).filter(|it| it.is_view())
+        self.users_of(id).filter(|it| it.query().is_some() && it.state != DescState::Dropping)
     }
 
     /// Like [`Self::views_using`], and also the tables whose policies name it.

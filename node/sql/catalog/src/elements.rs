@@ -13,6 +13,7 @@ use super::comment::TableComment;
 use super::distribution::Distribution;
 use super::policy::RowSecurity;
 use super::stored_regions::Home;
+use super::view::ViewDesc;
 
 /// All elements of a table.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -52,6 +53,13 @@ pub struct Elements {
     /// Written from `Version::V0_2` on.
     #[prost(message, optional, tag = "14")]
     pub home: Option<Home>,
+    /// The query that fills the table, if it is a materialized view. Written from `Version::V0_2`
+    /// on, like the next.
+    #[prost(message, optional, boxed, tag = "20")]
+    pub materialized: Option<Box<ViewDesc>>,
+    /// Whether it is a materialized view that cannot be read before its next refresh.
+    #[prost(bool, tag = "21")]
+    pub is_unpopulated: bool,
 }
 
 /// A change of the primary key or the partitions. While it lasts, writes also maintain a second

@@ -32,6 +32,7 @@ mod inherited;
 mod key_owners;
 pub mod limits;
 mod lock;
+mod materialized_view;
 mod merge;
 mod new_forms;
 pub mod operator_class;

@@ -316,6 +316,8 @@ impl IdMap {
             restarts_sequences: _,
             row_security,
             home,
+            materialized,
+            is_unpopulated,
             statistics,
             dropped_columns,
             last_dropped_column,
@@ -346,6 +348,8 @@ impl IdMap {
             dropped_columns,
             last_dropped_column,
             home,
+            materialized: materialized.map(|it| self.view(*it).map(Box::new)).transpose()?,
+            is_unpopulated,
             row_security: row_security.map(|it| self.row_security(it)).transpose()?,
             ..Elements::default()
         })

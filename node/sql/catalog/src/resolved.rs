@@ -106,6 +106,15 @@ impl<'a> ResolvedTable<'a> {
         self.value.is_view()
     }
 
+    pub fn is_materialized(&self) -> bool {
+        self.value.is_materialized()
+    }
+
+    /// See [`TableDesc::refuse_materialized`].
+    pub fn refuse_materialized(&self, verb: &str) -> Result<()> {
+        self.value.refuse_materialized(verb)
+    }
+
     pub fn is_offline(&self) -> bool {
         self.value.state == DescState::Offline
     }

@@ -46,13 +46,13 @@ pub struct ObjectInfo<'a> {
     /// The schema that the object is or belongs to. For a database it is the initial one.
     pub schema: u64,
     pub acl: &'a Acl,
-    /// Whether it is a view, which has the privileges of a table.
-    pub(crate) is_view: bool,
+    /// The noun of a table, or of a view or materialized view, which have its privileges.
+    pub(crate) table_noun: Option<&'static str>,
 }
 
 impl ObjectInfo<'_> {
     pub fn noun(self) -> &'static str {
-        if self.is_view { "view" } else { self.kind.noun() }
+        self.table_noun.unwrap_or(self.kind.noun())
     }
 }
 
@@ -156,9 +156,11 @@ impl CatalogData {
                 (ObjectKind::Type, it.name.as_str(), it.database, it.schema, &it.acl)
             }
         };
-        let is_view = matches!(object, Object::Relation(id)
-            if self.table_by_id(id).is_some_and(|it| it.is_view()));
-        Some(ObjectInfo { kind, name, database, schema, acl, is_view })
+        let table_noun = match object {
+            Object::Relation(id) => self.table_by_id(id).map(|it| it.noun()),
+            _ => None,
+        };
+        Some(ObjectInfo { kind, name, database, schema, acl, table_noun })
     }
 
     /// Returns the relation or type with an id.

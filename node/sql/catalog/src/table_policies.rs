@@ -37,6 +37,6 @@ impl TableDesc {
     /// Lists the ids of the relations and types that its query or its policies name.
     pub fn used_objects(&self) -> impl Iterator<Item = u64> {
         let policies = self.policies().iter().flat_map(Policy::used_objects);
-        self.view.iter().flat_map(ViewDesc::used_objects).chain(policies)
+        self.query().into_iter().flat_map(ViewDesc::used_objects).chain(policies)
     }
 }

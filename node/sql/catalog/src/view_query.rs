@@ -289,7 +289,7 @@ impl TableDesc {
 
     /// Returns its kind and name, as messages about dependencies have them.
     pub fn described(&self) -> String {
-        format!("{} {}", if self.is_view() { "view" } else { "table" }, quote_ident(&self.name))
+        format!("{} {}", self.noun(), quote_ident(&self.name))
     }
 }
 
@@ -373,13 +373,14 @@ impl CatalogData {
     /// Formats the query of a view for a session of a dialect. A CREATE VIEW of this text, without
     /// a column list and under any search path, makes an equal view. Returns `None` for a table.
     pub fn view_text(&self, table: &TableDesc, dialect: Dialect) -> Result<Option<String>> {
-        let Some(view) = &table.view else { return Ok(None) };
+        let Some(view) = table.query() else { return Ok(None) };
         let mut query = self.view_query(view, None)?;
         query.visit(&mut Abbreviator(dialect));
-        if name_outputs(&mut query, table, view) || table.columns.is_empty() {
+        if name_outputs(&mut query, table, view) || view.outputs.is_empty() {
             return Ok(Some(query.to_string()));
         }
-        let columns: Vec<_> = table.columns.iter().map(|it| quote_ident(&it.name)).collect();
+        let columns = table.columns.iter().filter(|it| !it.hidden);
+        let columns: Vec<_> = columns.map(|it| quote_ident(&it.name)).collect();
         Ok(Some(format!("SELECT * FROM ({query}) AS query ({})", columns.join(", "))))
     }
 

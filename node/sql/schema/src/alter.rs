@@ -75,6 +75,9 @@ impl SchemaChanger {
                 let Some(new) = edits.edited(table.id) else {
                     return Ok(edits.decide((false, false)));
                 };
+                if new.elements.rewrite.is_some() {
+                    table.refuse_materialized("change the key or the partitions of")?;
+                }
                 if let Some(parent) = new.offline_parent(snapshot) {
                     return Ok(Decision::WaitFor(vec![parent]));
                 }
@@ -172,20 +175,34 @@ impl SchemaChanger {
         actions: &[Action],
     ) -> Result<Vec<String>> {
         let is_current = self.node.has_version(Version::MIGRATIONS).await?;
-        self.alter_table(statement, name, &|edits, table| {
-            if let [action] = actions
-                && self.alter_constraint(statement.info, edits, table, action)?
-            {
-                return Ok(());
-            }
-            if !is_current {
-                return Err(self
-                    .node
-                    .version_error(Version::MIGRATIONS, "changes of columns and keys"));
-            }
-            self.begin_alteration(edits, statement.info, table, actions)
-        })
-        .await
+        let started = self.node.clock.wall_nanos();
+        let notices = self
+            .alter_table(statement, name, &|edits, table| {
+                if !actions
+                    .iter()
+                    .all(|it| matches!(it, Action::RenameColumn(..) | Action::Storage(_)))
+                {
+                    table.refuse_materialized("change the columns or constraints of")?;
+                }
+                if let [action] = actions
+                    && self.alter_constraint(statement.info, edits, table, action)?
+                {
+                    return Ok(());
+                }
+                if !is_current {
+                    return Err(self
+                        .node
+                        .version_error(Version::MIGRATIONS, "changes of columns and keys"));
+                }
+                self.begin_alteration(edits, statement.info, table, actions)
+            })
+            .await?;
+        let drops =
+            |it: &Action| matches!(it, Action::DropColumn { .. } | Action::DropConstraint { .. });
+        if statement.info.schema_txn().is_none() && actions.iter().any(drops) {
+            Box::pin(self.finish_dropped_views(name.database, started)).await?;
+        }
+        Ok(notices)
     }
 
     /// Applies an action that changes only one constraint other than the primary key. Returns false

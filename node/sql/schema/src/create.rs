@@ -28,6 +28,7 @@ use super::change::{Change, Decision, mark_table};
 use super::deadlock::DeadlockCheck;
 use super::publish::Applied;
 use super::rekey::implicit_notice;
+use super::table_edits::TableEdits;
 use super::wait::{CatalogWait, waiting_error};
 
 /// A function that returns the owner and the regions of a new database.
@@ -161,15 +162,8 @@ impl SchemaChanger {
         applied.wait_for_nodes(&self.node).await
     }
 
-    /// Runs CREATE TABLE, and returns the notices. `analyze` builds the table for a catalog
-    /// version.
-    pub async fn create_table(
-        &self,
-        info: &SessionInfo,
-        analyze: &(dyn Fn(&CatalogData) -> Result<NewTable> + Sync),
-        if_not_exists: bool,
-    ) -> Result<Vec<String>> {
-        let draft = analyze(&*info.pin_catalog().await?)?;
+    /// Fails if a new table needs a cluster version before 0.2 that the cluster lacks.
+    async fn check_new_table_version(&self, draft: &NewTable) -> Result<()> {
         if draft.desc.needs_indexes_version() || !draft.sequences.is_empty() {
             self.node
                 .require_version(Version::INDEXES, "indexes, constraints and sequences")
@@ -184,6 +178,19 @@ impl SchemaChanger {
                 .require_version(Version::MIGRATIONS, "columns of type regprocedure[]")
                 .await?;
         }
+        Ok(())
+    }
+
+    /// Runs CREATE TABLE, and returns the notices. `analyze` builds the table for a catalog
+    /// version.
+    pub async fn create_table(
+        &self,
+        info: &SessionInfo,
+        analyze: &(dyn Fn(&CatalogData) -> Result<NewTable> + Sync),
+        if_not_exists: bool,
+    ) -> Result<Vec<String>> {
+        let draft = analyze(&*info.pin_catalog().await?)?;
+        self.check_new_table_version(&draft).await?;
         let TableDesc { schema, name, primary, .. } = &draft.desc;
         let partitioned = !primary.partitioning.partitions.is_empty();
         let is_regional = draft.desc.is_regional_by_row();
@@ -219,6 +226,11 @@ impl SchemaChanger {
                     new.sequences.into_iter().map(|it| it.with_acl(&sequence)).collect();
                 if let Some(parent) = new.desc.offline_parent(snapshot) {
                     return Ok(Decision::WaitFor(vec![parent]));
+                }
+                let mut sources = TableEdits::new(snapshot, now);
+                sources.await_changes_of(new.desc.used_objects());
+                if !sources.awaited.is_empty() {
+                    return Ok(Decision::WaitFor(Vec::from_iter(sources.awaited)));
                 }
                 let mut change = Change::new(snapshot);
                 let mut desc = change.number_table(new, snapshot, now);

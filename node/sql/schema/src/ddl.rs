@@ -32,9 +32,12 @@ impl SchemaChanger {
                 let rights = info.rights_at(snapshot);
                 let (mut edits, mut tables) = (TableEdits::new(snapshot, now), BTreeMap::new());
                 for name in names {
-                    if snapshot.table(name.schema, &name.name).is_some_and(|it| it.is_view()) {
-                        let error = wrong_kind_error(name, "table");
-                        return Err(error.with_hint("Use DROP VIEW to remove a view."));
+                    let found = snapshot.table(name.schema, &name.name);
+                    let found = found.and_then(|it| snapshot.table_by_id(it.id()));
+                    if let Some(noun) = found.filter(|it| it.query().is_some()).map(|it| it.noun())
+                    {
+                        let hint = format!("Use DROP {} to remove a {noun}.", noun.to_uppercase());
+                        return Err(wrong_kind_error(name, "table").with_hint(hint));
                     }
                     match find_table(snapshot, name)? {
                         Some(table) => {
@@ -61,7 +64,8 @@ impl SchemaChanger {
                     }
                     edits.drop_sequences(&owned, cascade)?;
                 }
-                Ok(edits.decide(tables.into_keys().collect::<Vec<_>>()))
+                let dropped = edits.dropped_tables();
+                Ok(edits.decide(dropped))
             })
             .await?;
         if applied != Applied::Staged {

@@ -19,7 +19,7 @@ impl<'a> TableEdits<'a> {
     fn views_reading(&self, table: &TableDesc, column: u32) -> Vec<&'a TableDesc> {
         let mut views = self.views_using(table.id);
         views.retain(|it| {
-            it.view.iter().flat_map(|it| it.read_columns(table.id)).any(|id| id == column)
+            it.query().into_iter().flat_map(|it| it.read_columns(table.id)).any(|id| id == column)
         });
         views
     }
@@ -62,7 +62,7 @@ impl<'a> TableEdits<'a> {
     /// Like [`Self::drop_views_of`], for the primary key of a table.
     pub(super) fn drop_views_of_key(&mut self, table: &TableDesc, cascade: bool) -> Result<()> {
         let mut views = self.views_using(table.id);
-        views.retain(|it| it.view.as_ref().is_some_and(|it| it.grouping_keys.contains(&table.id)));
+        views.retain(|it| it.query().is_some_and(|it| it.grouping_keys.contains(&table.id)));
         let object = format!("constraint {} on {}", table.primary.name, table.described());
         let policies = self.policies_using(table.id, |it| it.grouping_keys.contains(&table.id));
         self.drop_policies(policies, &object, cascade)?;

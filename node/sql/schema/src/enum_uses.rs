@@ -47,7 +47,8 @@ pub fn dependent_columns<'c>(
     catalog: &'c CatalogData,
     ty: &'c EnumDesc,
 ) -> impl Iterator<Item = (&'c TableDesc, &'c ColumnDesc)> {
-    let tables = catalog.tables(ty.database);
+    // A materialized view goes as a whole, with what its query uses.
+    let tables = catalog.tables(ty.database).filter(|it| !it.is_materialized());
     let columns = tables.flat_map(|table| table.columns.iter().map(move |it| (&**table, it)));
     columns.filter(move |(_, it)| it.is_public() && depends_on(catalog, it, ty))
 }

@@ -254,6 +254,10 @@ impl TableEdits<'_> {
             Self::check_not_region_type(ty)?;
         }
         let object = format!("type {}", ty.ty());
+        // A materialized view that goes with the type must not count as a table that stays.
+        if cascade {
+            self.drop_views_of(ty.id, &object, true)?;
+        }
         self.drop_uses_in_tables(ty, &object, cascade)?;
         self.drop_views_of(ty.id, &object, cascade)?;
         self.change.remove_enum(ty);

@@ -37,6 +37,7 @@ impl SchemaChanger {
                 return if if_exists { Ok(()) } else { Err(error) };
             };
             let table = table.check(rights, Access::Owner)?;
+            table.refuse_materialized("use row-level security on")?;
             PolicyEdits { edits, info, rights, table }.run(statement)
         })
         .await

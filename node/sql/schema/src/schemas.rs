@@ -60,9 +60,9 @@ fn changed_schema<'a>(
 fn contents(info: &SessionInfo, catalog: &CatalogData, schema: &SchemaDesc) -> Vec<String> {
     let text = |name| info.env.path.relation_text(catalog, schema.id, name);
     let tables = catalog.tables(schema.database).chain(catalog.views(schema.database));
-    let tables = tables.filter(|it| it.schema == schema.id).map(|it| {
-        (it.id, format!("{} {}", if it.is_view() { "view" } else { "table" }, text(&it.name)))
-    });
+    let tables = tables
+        .filter(|it| it.schema == schema.id)
+        .map(|it| (it.id, format!("{} {}", it.noun(), text(&it.name))));
     let types = catalog.enums(schema.database).filter(|it| it.schema == schema.id);
     let types = types.filter_map(|it| {
         Some((it.id, format!("type {}", info.env.path.type_text(catalog, it.oid())?)))

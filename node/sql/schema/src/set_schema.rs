@@ -15,6 +15,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::SchemaChanger;
 use super::alter::SchemaStatement;
 use super::ddl::wrong_kind_error;
+use super::materialized_views::find_materialized_view;
 use super::table_edits::TableEdits;
 use super::views::find_view;
 
@@ -121,6 +122,9 @@ impl SchemaChanger {
             return self
                 .edit_schema(info, &|edits, rights| edits.move_type(info, rights, set))
                 .await;
+        }
+        if let (MovedKind::MaterializedView, Some(catalog)) = (set.kind, &info.env.catalog) {
+            find_materialized_view(catalog, name)?;
         }
         if set.kind == MovedKind::View
             || set.kind == MovedKind::Table && known.is_some_and(|it| it.is_view())

@@ -89,8 +89,13 @@ impl<'a> TableEdits<'a> {
             || self.tables.get(&table.id).unwrap_or(table).state == DescState::Dropping
     }
 
-    /// Removes a view at once. It has no rows, so statements that still know it do no harm.
+    /// Removes a view at once. It has no rows, so statements that still know it do no harm. A
+    /// materialized one is dropped like a table.
     pub(super) fn remove_view(&mut self, view: &TableDesc) {
+        if view.is_materialized() {
+            self.edit(view).state = DescState::Dropping;
+            return;
+        }
         self.tables.remove(&view.id);
         if self.removed_views.insert(view.id) {
             self.change.set_name(view.schema, &view.name, None);

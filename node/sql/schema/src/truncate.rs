@@ -163,6 +163,7 @@ pub fn truncated_tables(
     let mut tables: Vec<Arc<TableDesc>> = Vec::new();
     for name in names {
         let table = find_table(catalog, name)?.ok_or_else(|| undefined_table(&name.shown))?;
+        table.refuse_materialized("truncate")?;
         let table = table.check(rights, Access::Privilege(TRUNCATE))?;
         tables.extend(tables.iter().all(|it| it.id != table.id).then(|| Arc::clone(table)));
     }

@@ -13,6 +13,7 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::SchemaChanger;
 use super::ddl::wrong_kind_error;
+use super::materialized_views::find_materialized_view;
 use super::table_edits::TableEdits;
 
 /// Finds a view, and fails if the name is that of another relation.
@@ -85,9 +86,14 @@ impl SchemaChanger {
             ViewStatement::Alter { name, if_exists, action } => {
                 edits.alter_view(info, rights, name, *if_exists, action)
             }
-            ViewStatement::Drop { names, if_exists, behavior } => {
+            ViewStatement::Drop { is_materialized, names, if_exists, behavior } => {
                 let cascade = *behavior == ast::DropBehavior::Cascade;
-                edits.drop_views(info, rights, names, *if_exists, cascade)
+                edits.drop_views(info, rights, (names, *is_materialized), *if_exists, cascade)
+            }
+            ViewStatement::CreateMaterialized { .. }
+            | ViewStatement::Refresh(_)
+            | ViewStatement::AlterMaterialized { .. } => {
+                Err(SqlError::internal(format!("the session runs {}", statement.tag())))
             }
         })
         .await
@@ -191,15 +197,20 @@ impl TableEdits<'_> {
         &mut self,
         info: &SessionInfo,
         rights: &Rights,
-        names: &[ast::ObjectName],
+        (names, is_materialized): (&[ast::ObjectName], bool),
         if_exists: bool,
         cascade: bool,
     ) -> Result<()> {
         let (snapshot, mut views) = (self.snapshot, Vec::new());
         for written in names {
             let name = unless_missing(table_name(info.analysis(), snapshot, written), if_exists)?;
-            let missing = format!("view \"{}\" does not exist", written.last().value);
-            match name.map(|it| find_view(snapshot, &it)).transpose()?.flatten() {
+            let noun = if is_materialized { "materialized view" } else { "view" };
+            let missing = format!("{noun} \"{}\" does not exist", written.last().value);
+            let find = |name: TableName| match is_materialized {
+                true => find_materialized_view(snapshot, &name),
+                false => find_view(snapshot, &name),
+            };
+            match name.map(find).transpose()?.flatten() {
                 Some(view) => views.push(view.check(rights, Access::Drop)?),
                 None if if_exists => self.notices.push(format!("{missing}, skipping")),
                 None => return Err(SqlError::new(SqlState::UNDEFINED_TABLE, missing)),

@@ -162,6 +162,7 @@ impl Session {
         let snapshot = self.begin_statement().await.ok();
         let table =
             snapshot.as_ref().and_then(|it| user_table(self.info.analysis(), it, name).ok());
+        table.iter().try_for_each(|it| it.refuse_materialized("copy from"))?;
         let columns = table.map_or(&[][..], |it| it.columns());
         if columns.iter().any(|it| it.generated.is_some()) {
             let is_named = |it: &&ColumnDesc| named.iter().any(|name| name.value == it.name);
@@ -188,6 +189,7 @@ impl Session {
         self.authorize(&statement).await?;
         let snapshot = self.begin_statement().await?;
         let table = user_table(self.info.analysis(), &snapshot, name)?;
+        table.refuse_materialized("copy to")?;
         let table = table.check(&self.info.env.rights, Access::AnyColumn(INSERT));
         let table = table.inspect_err(|error| self.audit_refusal(error))?;
         let mut columns: Vec<ColumnDesc> = Vec::new();

@@ -141,7 +141,13 @@ impl Session {
                     node.schema.drop_sequences(&self.info, &names, drop.if_exists, cascade).await,
                 )
             }
-            Statement::View(it) => (it.tag(), node.schema.change_views(&self.info, it).await),
+            Statement::View(it) => match &**it {
+                ast::ViewStatement::AlterMaterialized { name, if_exists, action } => {
+                    let altered = self.alter_materialized_view((name, *if_exists), action, source);
+                    (it.tag(), Box::pin(altered).await)
+                }
+                _ => (it.tag(), node.schema.change_views(&self.info, it).await),
+            },
             Statement::Policy(it) => (it.tag(), node.schema.change_policies(&self.info, it).await),
             Statement::Type(it) => (it.tag(), self.change_types(it, source).await),
             _ => return self.change_database(source).await,

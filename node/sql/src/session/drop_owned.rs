@@ -38,7 +38,7 @@ impl Session {
 
     async fn attempt_drop_owned(&mut self, drop: DropOwned<'_>) -> Result<ExecResult> {
         let (had_txn, mut notices) = (self.txn.is_some(), Vec::new());
-        for kind in ["view", "table", "sequence", "type", "schema"] {
+        for kind in ["view", "materialized view", "table", "sequence", "type", "schema"] {
             notices.extend(self.drop_owned_of_kind(drop, kind).await?);
         }
         let mut result = self.change_access(drop.access, drop.params, drop.cancel).await?;
@@ -136,8 +136,14 @@ fn drop_statement(kind: &str, names: Vec<ObjectName>, behavior: DropBehavior) ->
     let if_exists = true;
     match kind {
         "schema" => Statement::DropSchema(ast::DropSchema { names, if_exists, behavior }),
-        "view" => {
-            Statement::View(Box::new(ast::ViewStatement::Drop { names, if_exists, behavior }))
+        "view" | "materialized view" => {
+            let is_materialized = kind != "view";
+            Statement::View(Box::new(ast::ViewStatement::Drop {
+                is_materialized,
+                names,
+                if_exists,
+                behavior,
+            }))
         }
         "type" => {
             Statement::Type(Box::new(ast::TypeStatement::Drop { names, if_exists, behavior }))

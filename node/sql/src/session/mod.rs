@@ -34,6 +34,7 @@ mod inspect;
 mod interruption;
 mod jobs;
 mod login;
+mod materialized_views;
 mod modes;
 mod nested;
 mod open_result;

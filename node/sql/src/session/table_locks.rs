@@ -160,7 +160,11 @@ impl Session {
                     Box::pin(self.wait_after_offline_error(&mut check, &error)).await?;
                     continue;
                 }
-                table => table?.check(&self.info.env.rights, access)?.id,
+                table => {
+                    let table = table?;
+                    table.refuse_materialized("lock")?;
+                    table.check(&self.info.env.rights, access)?.id
+                }
             };
             let uses = [TableUse { table, writes }];
             let excluding =

@@ -92,6 +92,7 @@ impl Session {
             {
                 Box::pin(self.create_table_atomically(parsed, create, params, cancel)).await
             }
+            Statement::View(view) => self.view_statement(view, parsed, cancel).boxed().await,
             Statement::Access(access) => match &**access {
                 ast::AccessStatement::DropOwned { roles, behavior } => {
                     let drop = DropOwned { access, roles, behavior: *behavior, params, cancel };

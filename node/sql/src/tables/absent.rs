@@ -163,11 +163,6 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     pg_ts_template 3764 {
         oid: Oid, tmplname: Name, tmplnamespace: Oid, tmplinit: Regproc, tmpllexize: Regproc
     }
-    // Views.
-    pg_matviews 12112 {
-        schemaname: Name, matviewname: Name, matviewowner: Name, tablespace: Name,
-        hasindexes: Bool, ispopulated: Bool, definition: Text
-    }
 };
 
 pub(super) const OF_INFORMATION_SCHEMA: &[VirtualTable] = absent! {

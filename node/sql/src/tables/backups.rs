@@ -380,7 +380,7 @@ fn names<'a>(
             Some([Some(&database(it.database)?.name), None, Some(&it.name), Some("schema")])
         }
         Descriptor::Table(it) if it.state != DescState::Dropping && is_held(it.id) => {
-            within(it.database, it.schema, &it.name, if it.is_view() { "view" } else { "table" })
+            within(it.database, it.schema, &it.name, it.noun())
         }
         Descriptor::Sequence(it) if is_held(it.id) => {
             within(it.database, it.schema(), &it.name, "sequence")

@@ -75,7 +75,7 @@ fn dependencies(listing: &Listing<'_>) -> Vec<Row> {
         rows.push(Address::relation(table.oid()).on(schema(table.schema), NORMAL));
         of_columns(listing, table, &mut rows);
         of_elements(listing, table, &mut rows);
-        table.view.iter().for_each(|view| of_query(listing, table, view, &mut rows));
+        table.query().into_iter().for_each(|view| of_query(listing, table, view, &mut rows));
     }
     let database = catalog.database(&listing.info.env.database);
     for extension in database.iter().flat_map(|it| it.installed_extensions()) {

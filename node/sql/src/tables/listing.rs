@@ -110,6 +110,8 @@ impl<'a> Listing<'a> {
         listing.sequences.retain(|it| !info.env.path.is_foreign(catalog, it.schema()));
         if table.schema == INFORMATION_SCHEMA {
             listing.tables.retain(|it| info.env.rights.sees(it.id));
+            // The standard has no materialized views.
+            listing.tables.retain(|it| !it.is_materialized());
             listing.sequences.retain(|it| info.env.rights.sees(it.id));
         }
         listing.views = listing.tables.extract_if(.., |it| it.is_view()).collect();

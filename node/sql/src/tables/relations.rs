@@ -66,7 +66,7 @@ impl<'a> Class<'a> {
             text(self.kind),
             int(self.columns),
             int(self.checks),
-            Datum::Bool(self.kind == "v" && self.schema.is_some()),
+            Datum::Bool(self.table.is_some_and(|it| it.query().is_some())),
             Datum::Bool(self.has_triggers),
             Datum::Bool(self.table.is_some_and(TableDesc::has_row_security)),
             Datum::Bool(self.table.is_some_and(TableDesc::forces_row_security)),
@@ -79,7 +79,7 @@ impl<'a> Class<'a> {
             oid(0),
             no(),
             privileges.map_or(Datum::Null, |acl| acl_column(&listing.catalog.roles, acl)),
-            Datum::Bool(true),
+            Datum::Bool(self.table.is_none_or(|it| !it.elements.is_unpopulated)),
             int(0),
             int(0),
         ]
@@ -114,6 +114,7 @@ pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
     let (access_method, _) = access_method(listing.dialect());
     for table in &listing.tables {
         let indexes: Vec<_> = table.shown_indexes(listing.dialect()).collect();
+        let kind = if table.is_materialized() { "m" } else { "r" };
         let class = Class {
             checks: table.elements.checks.len(),
             rows: estimated_rows(listing.info, table),
@@ -122,7 +123,7 @@ pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
             table: Some(table),
             has_indexes: !indexes.is_empty(),
             has_triggers: has_triggers(listing, table),
-            ..Class::new(table.oid(), &table.name, "r", table.shown_width(listing.dialect()))
+            ..Class::new(table.oid(), &table.name, kind, table.shown_width(listing.dialect()))
         };
         rows.push(class.row(listing));
         rows.extend(indexes.iter().map(|index| {
@@ -318,5 +319,5 @@ pub(super) fn tables(listing: &Listing<'_>) -> Vec<Row> {
             Datum::Bool(table.has_row_security()),
         ]
     };
-    listing.tables.iter().map(row).collect()
+    listing.tables.iter().filter(|it| !it.is_materialized()).map(row).collect()
 }

@@ -299,7 +299,7 @@ fn tables(
             .collect());
     }
     let tables =
-        snapshot.tables(id).map(|t| (t.schema, &t.name, t.id, "table", estimated_rows(info, t)));
+        snapshot.tables(id).map(|t| (t.schema, &t.name, t.id, t.noun(), estimated_rows(info, t)));
     let sequences =
         snapshot.sequences(id).map(|it| (it.schema(), &it.name, it.id, "sequence", None));
     let views = snapshot.views(id).map(|it| (it.schema, &it.name, it.id, "view", None));

@@ -7,13 +7,15 @@ use crdb_sql_catalog::{CatalogData, ColumnDesc, OnCommit, SearchPath, SequenceDe
 use crdb_value::Result;
 use crdb_value::names::quote_ident;
 
-/// Returns the statement that would create a view, or `None` for a table.
+/// Returns the statement that would create a view or a materialized view, or `None` for a table.
 pub(super) fn create_view(catalog: &CatalogData, view: &TableDesc) -> Result<Option<String>> {
     let name = [catalog.schema_name(view.schema), &view.name].map(quote_ident).join(".");
     let query = catalog.view_text(view, Style::SHOW.dialect)?;
     let options = view.view.as_ref().map(|it| it.options()).filter(|it| *it != Default::default());
     let options = options.map(|it| format!(" WITH {it}")).unwrap_or_default();
-    Ok(query.map(|query| format!("CREATE VIEW {name}{options} AS {query}")))
+    let kind = view.noun().to_uppercase();
+    let data = if view.elements.is_unpopulated { " WITH NO DATA" } else { "" };
+    Ok(query.map(|query| format!("CREATE {kind} {name}{options} AS {query}{data}")))
 }
 
 /// Returns the statement that would create a table.

@@ -1,4 +1,4 @@
-//! The catalog tables that list views. `pg_class` and `pg_attribute` have them too.
+//! The catalog tables that list views and materialized views. `pg_class` has them too.
 
 use crdb_sql_catalog::TableDesc;
 use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
@@ -20,6 +20,21 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("definition", S::Text),
         ],
         rows: Rows::ListedAndFetched(&[("viewname", Key::Name)], views),
+    },
+    VirtualTable {
+        schema: PG_CATALOG,
+        name: "pg_matviews",
+        oid: 12_112,
+        columns: &[
+            ("schemaname", S::Name),
+            ("matviewname", S::Name),
+            ("matviewowner", S::Name),
+            ("tablespace", S::Name),
+            ("hasindexes", S::Bool),
+            ("ispopulated", S::Bool),
+            ("definition", S::Text),
+        ],
+        rows: Rows::ListedAndFetched(&[("matviewname", Key::Name)], materialized_views),
     },
     listed(
         2618,
@@ -74,6 +89,23 @@ fn views<'a>(listing: &'a Listing<'a>) -> BoxFuture<'a, Result<Vec<Row>>> {
     })
 }
 
+fn materialized_views<'a>(listing: &'a Listing<'a>) -> BoxFuture<'a, Result<Vec<Row>>> {
+    let row = |view: &&TableDesc| -> Result<Row> {
+        Ok(vec![
+            listing.schema(view.schema),
+            text(view.name.as_str()),
+            text(listing.catalog.roles.name(view.acl.owner())),
+            Datum::Null,
+            Datum::Bool(view.shown_indexes(listing.dialect()).next().is_some()),
+            Datum::Bool(!view.elements.is_unpopulated),
+            listing.catalog.view_definition(view, listing.dialect())?,
+        ])
+    };
+    let rows: Result<Vec<Row>> =
+        listing.tables.iter().filter(|it| it.is_materialized()).map(row).collect();
+    Box::pin(ready(rows))
+}
+
 fn standard_views<'a>(listing: &'a Listing<'a>) -> BoxFuture<'a, Result<Vec<Row>>> {
     per_view(listing, |view, definition| {
         let is_own = listing.info.env.rights.is_member(view.acl.owner());
@@ -91,10 +123,10 @@ fn standard_views<'a>(listing: &'a Listing<'a>) -> BoxFuture<'a, Result<Vec<Row>
 
 /// Lists the rule that stands for the query of each view. It has the OID of its view.
 fn rules(listing: &Listing<'_>) -> Vec<Row> {
-    let row = |view: &&TableDesc| {
+    let row = |view: &TableDesc| {
         let (id, on_select, enabled) = (oid(view.oid()), text("1"), text("O"));
         let rule = [id.clone(), text("_RETURN"), id, on_select, enabled, Datum::Bool(true)];
         rule.into_iter().chain([text("<>"), text("<>")]).collect()
     };
-    listing.views.iter().map(row).collect()
+    listing.tables_and_views().filter(|it| it.query().is_some()).map(row).collect()
 }

@@ -34,6 +34,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "index_placement",
     "index_plans",
     "indexes",
+    "materialized_views",
     "named_objects_and_ddl",
     "nested_statements",
     "privilege_escapes",
@@ -124,7 +125,7 @@ scripts! {
     settings
     comments dump extensions
     schemas table_sources temporary_tables
-    enums views view_dependencies view_privileges
+    enums views view_dependencies view_privileges materialized_views
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones
     collations cursors grouping_sets named_objects_and_ddl named_statements nested_statements row_assignments

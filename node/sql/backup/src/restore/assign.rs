@@ -312,11 +312,13 @@ impl Assignment {
             let Descriptor::Table(view) = old else { return None };
             let owner = view.acl.owner();
             let gains_rights = owner != ROOT_ROLE && source.roles.name(owner) != user;
-            (gains_rights && !view.view.as_ref()?.runs_as_invoker).then(|| {
+            (gains_rights && !view.query()?.runs_as_invoker).then(|| {
                 format!(
-                    "view \"{}\" had another owner, and now reads with the rights of \"{user}\": \
-                     check its query, or give it back with ALTER VIEW ... OWNER TO",
-                    view.name
+                    "{} \"{}\" had another owner, and now reads with the rights of \"{user}\": \
+                     check its query, or give it back with ALTER {} ... OWNER TO",
+                    view.noun(),
+                    view.name,
+                    view.noun().to_uppercase()
                 )
             })
         };

@@ -251,7 +251,7 @@ impl Selection {
             let is_missing =
                 |id: &u64| !self.objects.contains_key(id) && source.enum_by_id(*id).is_none();
             let broken = tables(&self.objects).filter_map(|it| {
-                Some((Arc::clone(it), it.view.as_ref()?.used_objects().find(is_missing)?))
+                Some((Arc::clone(it), it.query()?.used_objects().find(is_missing)?))
             });
             let broken: Vec<_> = broken.collect();
             if broken.is_empty() {

@@ -3,6 +3,7 @@
 use crdb_settings::Dialect;
 use crdb_sql_catalog::definition::{Style, column_list};
 use crdb_sql_catalog::split_relation_name;
+use crdb_value::names::quote_ident;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::builtin::{bool_at, int_at, str_at};
@@ -83,6 +84,16 @@ pub(super) fn view_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let Some(catalog) = &ctx.env.catalog else { return Ok(Datum::Null) };
     let view = catalog.table_by_id(oid.into());
     view.map_or(Ok(Datum::Null), |view| catalog.view_definition(view, ctx.env.dialect))
+}
+
+/// Implements `pg_get_ruledef`. The only rules stand for the queries of views, and have their OIDs.
+pub(super) fn rule_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let Some(catalog) = &ctx.env.catalog else { return Ok(Datum::Null) };
+    let Some(view) = catalog.table_by_id(oid_at(args).into()) else { return Ok(Datum::Null) };
+    let name = [catalog.schema_name(view.schema), &view.name].map(quote_ident).join(".");
+    Ok(catalog.view_text(view, ctx.env.dialect)?.map_or(Datum::Null, |query| {
+        Datum::text(format!("CREATE RULE \"_RETURN\" AS ON SELECT TO {name} DO INSTEAD {query};"))
+    }))
 }
 
 /// Formats the name of an enum or its array type.

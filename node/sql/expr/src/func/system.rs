@@ -6,8 +6,8 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 use super::builtin::t::{BOOL, INT, INT8, OID, TEXT};
 use super::builtin::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at, text};
 use super::catalog::{
-    constraint_text, expression_text, index_text, oid_at, serial_sequence, table_is_visible,
-    type_is_visible, user_type_text, view_text,
+    constraint_text, expression_text, index_text, oid_at, rule_text, serial_sequence,
+    table_is_visible, type_is_visible, user_type_text, view_text,
 };
 use super::version::{postgres_version_text, version_text};
 use crate::{EvalCtx, VarChange};
@@ -237,6 +237,8 @@ pub(super) const TABLE: &[Builtin] = &[
         Ok(type_is_visible(c, oid_at(a)).map_or(Datum::Null, Datum::Bool))
     })
     .stable(),
+    Builtin::new("pg_get_ruledef", &[OID], S::Text, rule_text).stable(),
+    Builtin::new("pg_get_ruledef", &[OID, BOOL], S::Text, rule_text).stable(),
     Builtin::new("pg_get_viewdef", &[OID], S::Text, view_text).stable(),
     Builtin::new("pg_get_viewdef", &[OID, BOOL], S::Text, view_text).stable(),
     Builtin::new("pg_get_viewdef", &[OID, INT], S::Text, view_text).stable(),

@@ -199,6 +199,9 @@ impl AccessStatement {
             Self::SetOwner { target: GrantTarget::Schemas(_), .. } => "ALTER SCHEMA",
             Self::SetOwner { target: GrantTarget::Sequences(_), .. } => "ALTER SEQUENCE",
             Self::SetOwner { target: GrantTarget::Views(_), .. } => "ALTER VIEW",
+            Self::SetOwner { target: GrantTarget::MaterializedViews(_), .. } => {
+                "ALTER MATERIALIZED VIEW"
+            }
             Self::SetOwner { target: GrantTarget::Types(_), .. } => "ALTER TYPE",
             Self::Audit { target: AuditTarget::Role(_), .. } => "ALTER ROLE",
             Self::SetOwner { .. } | Self::Audit { .. } => "ALTER TABLE",

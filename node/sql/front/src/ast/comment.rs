@@ -19,6 +19,7 @@ pub struct Comment {
 pub enum CommentObject {
     Table(ObjectName),
     View(ObjectName),
+    MaterializedView(ObjectName),
     Sequence(ObjectName),
     Index(TableOrIndex),
     Column { table: ObjectName, column: Ident },
@@ -41,6 +42,7 @@ impl Display for CommentObject {
         match self {
             Self::Table(name) => write!(f, "TABLE {name}"),
             Self::View(name) => write!(f, "VIEW {name}"),
+            Self::MaterializedView(name) => write!(f, "MATERIALIZED VIEW {name}"),
             Self::Sequence(name) => write!(f, "SEQUENCE {name}"),
             Self::Index(name) => write!(f, "INDEX {name}"),
             Self::Column { table, column } => write!(f, "COLUMN {table}.{column}"),

@@ -119,7 +119,7 @@ pub use table_source::{AsQuery, LikeClause, LikeOption};
 pub use target::{TableOrIndex, ZoneTarget};
 pub use unsupported::Unsupported;
 pub use user_type::{LabelPlace, TypeAction, TypeStatement};
-pub use view::{CreateView, ViewAction, ViewOptions, ViewStatement};
+pub use view::{CreateView, RefreshView, ViewAction, ViewOptions, ViewStatement};
 pub use visit::Visitor;
 pub use zone::{ConfigureZone, ZoneAction, ZoneField};
 

@@ -139,6 +139,8 @@ pub enum GrantTarget {
     Sequences(Vec<ObjectName>),
     /// `VIEW v`, only for OWNER TO.
     Views(Vec<ObjectName>),
+    /// `MATERIALIZED VIEW v`, only for OWNER TO.
+    MaterializedViews(Vec<ObjectName>),
     /// `TYPE t`, only for OWNER TO.
     Types(Vec<ObjectName>),
     /// `ALL TABLES IN SCHEMA [d.]s, ...`.
@@ -155,6 +157,7 @@ impl GrantTarget {
         | Self::Tables(names)
         | Self::Sequences(names)
         | Self::Views(names)
+        | Self::MaterializedViews(names)
         | Self::Types(names)
         | Self::AllTables(names)
         | Self::AllSequences(names)) = self;
@@ -170,6 +173,7 @@ impl Display for GrantTarget {
             Self::Tables(_) => "TABLE ",
             Self::Sequences(_) => "SEQUENCE ",
             Self::Views(_) => "VIEW ",
+            Self::MaterializedViews(_) => "MATERIALIZED VIEW ",
             Self::Types(_) => "TYPE ",
             Self::AllTables(_) => "ALL TABLES IN SCHEMA ",
             Self::AllSequences(_) => "ALL SEQUENCES IN SCHEMA ",

@@ -346,6 +346,7 @@ pub struct Insert {
     /// Whether it was spelled UPSERT.
     pub upsert: bool,
     /// Whether it is the second half of a CREATE TABLE AS, whose query does not see the new table.
+    /// A materialized view is filled from its stored query instead of `source`.
     pub fills_new_table: bool,
     /// `OVERRIDING SYSTEM VALUE` or `OVERRIDING USER VALUE`.
     pub overriding: Option<Overriding>,

@@ -65,6 +65,7 @@ pub enum MovedKind {
     Table,
     Sequence,
     View,
+    MaterializedView,
     Type,
 }
 
@@ -75,6 +76,7 @@ impl SetSchema {
             MovedKind::Table => "ALTER TABLE",
             MovedKind::Sequence => "ALTER SEQUENCE",
             MovedKind::View => "ALTER VIEW",
+            MovedKind::MaterializedView => "ALTER MATERIALIZED VIEW",
             MovedKind::Type => "ALTER TYPE",
         }
     }

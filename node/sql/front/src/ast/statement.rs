@@ -305,6 +305,26 @@ pub struct CreateTable {
     pub unsupported: Vec<Unsupported>,
 }
 
+impl CreateTable {
+    /// Returns a CREATE TABLE without any element or clause.
+    pub fn empty(name: ObjectName, persistence: Persistence) -> Self {
+        Self {
+            name: persistence.qualify(name),
+            if_not_exists: false,
+            columns: Vec::new(),
+            constraints: Vec::new(),
+            as_query: None,
+            like: Vec::new(),
+            persistence,
+            on_commit: None,
+            partition_by: None,
+            locality: None,
+            region_constraint: None,
+            unsupported: Vec::new(),
+        }
+    }
+}
+
 /// DROP TABLE.
 #[derive(Clone, Debug)]
 pub struct DropTable {

@@ -1,4 +1,4 @@
-//! CREATE, ALTER and DROP VIEW.
+//! The statements about views and materialized views.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -19,8 +19,28 @@ pub enum ViewStatement {
         /// The change.
         action: ViewAction,
     },
-    /// DROP VIEW.
+    /// CREATE MATERIALIZED VIEW.
+    CreateMaterialized {
+        /// The definition, without `OR REPLACE` and options.
+        create: CreateView,
+        /// False for `WITH NO DATA`.
+        with_data: bool,
+    },
+    /// REFRESH MATERIALIZED VIEW.
+    Refresh(RefreshView),
+    /// ALTER MATERIALIZED VIEW.
+    AlterMaterialized {
+        /// The materialized view.
+        name: ObjectName,
+        /// `IF EXISTS`.
+        if_exists: bool,
+        /// The change, which is a rename.
+        action: ViewAction,
+    },
+    /// DROP VIEW or DROP MATERIALIZED VIEW.
     Drop {
+        /// `MATERIALIZED`.
+        is_materialized: bool,
         /// The views.
         names: Vec<ObjectName>,
         /// `IF EXISTS`.
@@ -45,6 +65,17 @@ pub struct CreateView {
     pub options: ViewOptions,
     /// The query.
     pub query: Box<Query>,
+}
+
+/// REFRESH MATERIALIZED VIEW.
+#[derive(Clone, Debug)]
+pub struct RefreshView {
+    /// The materialized view.
+    pub name: ObjectName,
+    /// `CONCURRENTLY`.
+    pub concurrently: bool,
+    /// False for `WITH NO DATA`.
+    pub with_data: bool,
 }
 
 /// The change that an ALTER VIEW makes.
@@ -81,46 +112,62 @@ impl ViewStatement {
         match self {
             Self::Create(_) => "CREATE VIEW",
             Self::Alter { .. } => "ALTER VIEW",
+            Self::CreateMaterialized { .. } => "CREATE MATERIALIZED VIEW",
+            Self::Refresh(_) => "REFRESH MATERIALIZED VIEW",
+            Self::AlterMaterialized { .. } => "ALTER MATERIALIZED VIEW",
+            Self::Drop { is_materialized: true, .. } => "DROP MATERIALIZED VIEW",
             Self::Drop { .. } => "DROP VIEW",
         }
+    }
+}
+
+impl CreateView {
+    /// Writes the part of the statement after `VIEW`.
+    fn write_definition(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let exists = if self.if_not_exists { "IF NOT EXISTS " } else { "" };
+        write!(f, "{exists}{}", self.name)?;
+        if !self.columns.is_empty() {
+            f.write_str(" (")?;
+            list(f, &self.columns)?;
+            f.write_str(")")?;
+        }
+        if self.options != ViewOptions::default() {
+            write!(f, " WITH {}", self.options)?;
+        }
+        write!(f, " AS {}", self.query)
     }
 }
 
 impl Display for ViewStatement {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let exists = |written: &bool| if *written { "IF EXISTS " } else { "" };
+        let data = |with_data: &bool| if *with_data { "" } else { " WITH NO DATA" };
+        let tag = self.tag();
         match self {
-            Self::Create(CreateView {
-                name,
-                or_replace,
-                if_not_exists,
-                columns,
-                options,
-                query,
-            }) => {
-                let replace = if *or_replace { "OR REPLACE " } else { "" };
-                let exists = if *if_not_exists { "IF NOT EXISTS " } else { "" };
-                write!(f, "CREATE {replace}VIEW {exists}{name}")?;
-                if !columns.is_empty() {
-                    f.write_str(" (")?;
-                    list(f, columns)?;
-                    f.write_str(")")?;
-                }
-                if *options != ViewOptions::default() {
-                    write!(f, " WITH {options}")?;
-                }
-                write!(f, " AS {query}")
+            Self::Create(create) => {
+                write!(f, "CREATE {}VIEW ", if create.or_replace { "OR REPLACE " } else { "" })?;
+                create.write_definition(f)
             }
-            Self::Alter { name, if_exists, action } => {
-                write!(f, "ALTER VIEW {}{name} ", exists(if_exists))?;
+            Self::CreateMaterialized { create, with_data } => {
+                write!(f, "{tag} ")?;
+                create.write_definition(f)?;
+                f.write_str(data(with_data))
+            }
+            Self::Refresh(RefreshView { name, concurrently, with_data }) => {
+                let mode = if *concurrently { "CONCURRENTLY " } else { "" };
+                write!(f, "{tag} {mode}{name}{}", data(with_data))
+            }
+            Self::Alter { name, if_exists, action }
+            | Self::AlterMaterialized { name, if_exists, action } => {
+                write!(f, "{tag} {}{name} ", exists(if_exists))?;
                 match action {
                     ViewAction::Rename(new) => write!(f, "RENAME TO {new}"),
                     ViewAction::RenameColumn(old, new) => write!(f, "RENAME COLUMN {old} TO {new}"),
                     ViewAction::SetOptions(options) => write!(f, "SET {options}"),
                 }
             }
-            Self::Drop { names, if_exists, behavior } => {
-                write!(f, "DROP VIEW {}", exists(if_exists))?;
+            Self::Drop { names, if_exists, behavior, .. } => {
+                write!(f, "{tag} {}", exists(if_exists))?;
                 list(f, names)?;
                 behavior.fmt(f)
             }

@@ -22,6 +22,9 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if cursor.eat_words(&["ALTER", "POLICY"]) {
         return policy::alter_policy(cursor);
     }
+    if cursor.eat_words(&["ALTER", "MATERIALIZED", "VIEW"]) {
+        return super::materialized_view::alter(cursor);
+    }
     if let Some(kind) = schemas::moved_kind(cursor) {
         return schemas::set_schema(cursor, kind);
     }

@@ -7,7 +7,7 @@ use crate::lexer::Token;
 
 /// The first keywords of the other kinds of object that PostgreSQL can comment on.
 const OTHER_KINDS: &str = "ACCESS AGGREGATE CAST COLLATION CONVERSION DOMAIN EVENT FOREIGN \
-    FUNCTION LANGUAGE LARGE MATERIALIZED OPERATOR POLICY PROCEDURAL PROCEDURE PUBLICATION ROLE \
+    FUNCTION LANGUAGE LARGE OPERATOR POLICY PROCEDURAL PROCEDURE PUBLICATION ROLE \
     ROUTINE RULE SERVER STATISTICS SUBSCRIPTION TABLESPACE TEXT TRANSFORM TRIGGER";
 
 pub(super) fn comment(cursor: &mut Cursor<'_>) -> Result<Statement> {
@@ -31,6 +31,10 @@ fn object(cursor: &mut Cursor<'_>) -> Result<CommentObject> {
     let parse: fn(&mut Cursor<'_>) -> Result<CommentObject> = match kind.as_str() {
         "TABLE" => |cursor| cursor.object_name().map(CommentObject::Table),
         "VIEW" => |cursor| cursor.object_name().map(CommentObject::View),
+        "MATERIALIZED" => |cursor| {
+            cursor.expect_word("VIEW")?;
+            cursor.object_name().map(CommentObject::MaterializedView)
+        },
         "SEQUENCE" => |cursor| cursor.object_name().map(CommentObject::Sequence),
         "INDEX" => |cursor| cursor.table_or_index().map(CommentObject::Index),
         "SCHEMA" => |cursor| cursor.object_name().map(CommentObject::Schema),

@@ -34,6 +34,9 @@ pub(super) fn create(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if cursor.eat_word("EXTENSION") {
         return extension::create_extension(cursor);
     }
+    if cursor.eat_words(&["MATERIALIZED", "VIEW"]) {
+        return super::materialized_view::create(cursor);
+    }
     if view::creates_view(cursor) {
         return view::create_view(cursor, start);
     }
@@ -54,7 +57,7 @@ pub(super) fn create(cursor: &mut Cursor<'_>) -> Result<Statement> {
 
 fn create_table(cursor: &mut Cursor<'_>, persistence: Persistence) -> Result<Statement> {
     let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
-    let table = table_source::empty_table(cursor.object_name()?, persistence);
+    let table = CreateTable::empty(cursor.object_name()?, persistence);
     let mut table = CreateTable { if_not_exists, ..table };
     if cursor.eat_words(&["PARTITION", "OF"]) {
         return Err(ParseError::unsupported("CREATE TABLE PARTITION OF", cursor.pos()));

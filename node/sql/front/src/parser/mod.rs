@@ -22,6 +22,7 @@ mod index;
 mod inspect;
 mod literal;
 mod lock;
+mod materialized_view;
 mod name;
 mod partition;
 mod password;
@@ -163,6 +164,7 @@ fn parse_statement(cursor: &mut Cursor<'_>) -> Result<Statement> {
         Some("CREATE") => create::create(cursor)?,
         Some("DROP") => drop_object(cursor)?,
         Some("GRANT" | "REVOKE") => grant::grant(cursor)?,
+        Some("REFRESH") => materialized_view::refresh(cursor)?,
         Some("REASSIGN") => role::reassign_owned(cursor)?,
         Some("INSPECT") => inspect::inspect(cursor)?,
         Some("LOCK") => lock::lock_table(cursor)?,
@@ -248,7 +250,10 @@ fn drop_object(cursor: &mut Cursor<'_>) -> Result<Statement> {
         return extension::drop_extension(cursor);
     }
     if cursor.eat_word("VIEW") {
-        return view::drop_view(cursor);
+        return view::drop_view(cursor, false);
+    }
+    if cursor.eat_words(&["MATERIALIZED", "VIEW"]) {
+        return view::drop_view(cursor, true);
     }
     if cursor.eat_word("TYPE") {
         return user_type::drop_type(cursor);

@@ -154,6 +154,8 @@ fn create(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
     }
     if kind == "TABLE" || named && kind == "VIEW" {
         cursor.next();
+    } else {
+        cursor.eat_words(&["MATERIALIZED", "VIEW"]);
     }
     Ok(Show::CreateTable { table: cursor.object_name()? })
 }

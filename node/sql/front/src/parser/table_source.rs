@@ -2,8 +2,7 @@
 
 use super::cursor::Cursor;
 use crate::ast::{
-    AsQuery, CreateTable, Ident, LikeClause, LikeOption, ObjectName, OnCommit, Persistence, Query,
-    Statement,
+    AsQuery, CreateTable, Ident, LikeClause, LikeOption, OnCommit, Persistence, Query, Statement,
 };
 use crate::error::{ParseError, Result};
 use crate::lexer::Token;
@@ -25,24 +24,6 @@ pub(super) fn eat_kind(cursor: &mut Cursor<'_>, kind: &str) -> Option<Persistenc
     let found =
         PERSISTENCES.iter().find(|(words, _)| cursor.eat_words(&[*words, &[kind]].concat()));
     found.map(|(_, persistence)| *persistence)
-}
-
-/// Returns a CREATE TABLE without any element or clause.
-pub(super) fn empty_table(name: ObjectName, persistence: Persistence) -> CreateTable {
-    CreateTable {
-        name: persistence.qualify(name),
-        if_not_exists: false,
-        columns: Vec::new(),
-        constraints: Vec::new(),
-        as_query: None,
-        like: Vec::new(),
-        persistence,
-        on_commit: None,
-        partition_by: None,
-        locality: None,
-        region_constraint: None,
-        unsupported: Vec::new(),
-    }
 }
 
 /// Parses an `ON COMMIT` clause.
@@ -107,7 +88,7 @@ fn refuse_as_of(query: Box<Query>) -> Result<Box<Query>> {
 /// Parses the table after the INTO of a SELECT.
 pub(super) fn into_table(cursor: &mut Cursor<'_>) -> Result<Box<CreateTable>> {
     let persistence = eat_kind(cursor, "TABLE").unwrap_or_else(|| bare_persistence(cursor));
-    Ok(Box::new(empty_table(cursor.object_name()?, persistence)))
+    Ok(Box::new(CreateTable::empty(cursor.object_name()?, persistence)))
 }
 
 /// Turns a query that had an INTO clause into a CREATE TABLE AS.

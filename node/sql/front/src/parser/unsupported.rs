@@ -16,7 +16,6 @@ const HEADS: &[(&str, Option<&str>)] = &[
     ("LOAD", None),
     ("MERGE", Some("Use INSERT, UPDATE and DELETE.")),
     ("NOTIFY", None),
-    ("REFRESH", None),
     ("SCRUB", Some("Use INSPECT.")),
     ("SECURITY", None),
     ("SPLIT", None),

@@ -13,7 +13,7 @@ use crate::lexer::Token;
 const QUALIFIERS: [&str; 7] =
     ["OR", "REPLACE", "LOCAL", "GLOBAL", "TEMP", "TEMPORARY", "RECURSIVE"];
 
-fn statement(statement: ViewStatement) -> Statement {
+pub(super) fn statement(statement: ViewStatement) -> Statement {
     Statement::View(Box::new(statement))
 }
 
@@ -113,18 +113,24 @@ fn recursive(name: &Ident, columns: &[Ident], query: Box<Query>) -> Box<Query> {
     })
 }
 
+/// Parses the rest of an action after `RENAME`.
+pub(super) fn rename(cursor: &mut Cursor<'_>) -> Result<ViewAction> {
+    if cursor.eat_word("TO") {
+        return cursor.ident().map(ViewAction::Rename);
+    }
+    cursor.eat_word("COLUMN");
+    let old = cursor.ident()?;
+    cursor.expect_word("TO")?;
+    Ok(ViewAction::RenameColumn(old, cursor.ident()?))
+}
+
 /// Parses an ALTER VIEW.
 pub(super) fn alter_view(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     cursor.eat_words(&["ALTER", "VIEW"]);
     let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
     let name = cursor.object_name()?;
-    let action = if cursor.eat_words(&["RENAME", "TO"]) {
-        ViewAction::Rename(cursor.ident()?)
-    } else if cursor.eat_word("RENAME") {
-        cursor.eat_word("COLUMN");
-        let old = cursor.ident()?;
-        cursor.expect_word("TO")?;
-        ViewAction::RenameColumn(old, cursor.ident()?)
+    let action = if cursor.eat_word("RENAME") {
+        rename(cursor)?
     } else if cursor.eat_word("SET") {
         ViewAction::SetOptions(options(cursor, false)?)
     } else if cursor.eat_word("RESET") {
@@ -137,9 +143,10 @@ pub(super) fn alter_view(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statemen
     Ok(statement(ViewStatement::Alter { name, if_exists, action }))
 }
 
-/// Parses the rest of a statement after `DROP VIEW`.
-pub(super) fn drop_view(cursor: &mut Cursor<'_>) -> Result<Statement> {
+/// Parses the rest of a statement after `DROP [MATERIALIZED] VIEW`.
+pub(super) fn drop_view(cursor: &mut Cursor<'_>, is_materialized: bool) -> Result<Statement> {
     let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
     let names = cursor.object_names()?;
-    Ok(statement(ViewStatement::Drop { names, if_exists, behavior: cursor.drop_behavior() }))
+    let behavior = cursor.drop_behavior();
+    Ok(statement(ViewStatement::Drop { is_materialized, names, if_exists, behavior }))
 }

@@ -45,9 +45,11 @@ impl Analyzer<'_> {
         extra: &[ast::TableExpr],
         filter: Option<&ast::Expr>,
     ) -> Result<TargetRows> {
-        let (table, database) = self.writable_table(&target.name)?;
-        // A commit empties such a table, whoever the current user is by then.
-        let is_exempt = privilege == TRUNCATE && table.is_emptied_at_commit();
+        let (table, database) = self.writable_table(&target.name, privilege == TRUNCATE)?;
+        // A commit empties such a table, whoever the current user is by then. A refresh needs
+        // ownership instead.
+        let is_exempt =
+            privilege == TRUNCATE && (table.is_emptied_at_commit() || table.is_materialized());
         let table =
             table.require(&mut self.needs, self.run_as, if is_exempt { 0 } else { privilege });
         let mut scan = self.scan_of(table, target)?;

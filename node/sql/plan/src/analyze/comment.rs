@@ -44,10 +44,16 @@ pub fn commented<'a>(
         _ => Err(wrong_kind_error(name, kind)),
     };
     Ok(match object {
-        CommentObject::Table(name) | CommentObject::View(name) => {
-            let is_view = matches!(object, CommentObject::View(_));
-            let kind = if is_view { "a view" } else { "a table" };
-            let found = Some(table(name, kind)?).filter(|it| it.is_view() == is_view);
+        CommentObject::Table(name)
+        | CommentObject::View(name)
+        | CommentObject::MaterializedView(name) => {
+            let kind = match object {
+                CommentObject::View(_) => "a view",
+                CommentObject::MaterializedView(_) => "a materialized view",
+                _ => "a table",
+            };
+            let is_kind = |noun: &str| kind.strip_prefix("a ") == Some(noun);
+            let found = Some(table(name, kind)?).filter(|it| is_kind(it.noun()));
             Commented::Table(
                 found.ok_or_else(|| wrong_kind_error(name, kind))?,
                 TablePart::Whole,

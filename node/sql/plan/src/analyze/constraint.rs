@@ -161,7 +161,7 @@ fn foreign_key(
             .collect()
     };
     let parent = referenced_table(info, catalog, table, &def.table)?;
-    if parent.is_view() {
+    if parent.query().is_some() {
         let message = format!("referenced relation \"{}\" is not a table", parent.name);
         return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
     }

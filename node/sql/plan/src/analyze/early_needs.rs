@@ -230,7 +230,10 @@ impl EarlyNeeds<'_> {
                 let owner = old.map(|it| Need::Replace(it.id()));
                 self.create(&create.name).into_iter().chain(owner).collect()
             }
-            ast::ViewStatement::Alter { name, .. } => self.owner(name),
+            ast::ViewStatement::CreateMaterialized { create, .. } => self.create(&create.name),
+            ast::ViewStatement::Alter { name, .. }
+            | ast::ViewStatement::AlterMaterialized { name, .. }
+            | ast::ViewStatement::Refresh(ast::RefreshView { name, .. }) => self.owner(name),
             ast::ViewStatement::Drop { names, .. } => self.drop(names),
         }
     }

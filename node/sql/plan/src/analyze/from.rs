@@ -107,6 +107,7 @@ impl Analyzer<'_> {
             let plan = self.view_plan(table, view)?;
             return apply_hint(None, item.index_hint.as_ref()).map(|()| plan);
         }
+        self.check_materialized_read(table)?;
         let scan = self.scan_of(table, item)?;
         let uses =
             if is_locked { PolicyUse::UPDATE.with_reads(true) } else { vec![PolicyUse::SELECT] };

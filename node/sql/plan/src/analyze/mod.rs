@@ -36,6 +36,7 @@ mod join;
 mod locality;
 mod locked_items;
 mod locking;
+mod materialized_view;
 mod mutability;
 mod names;
 mod needs;
@@ -91,6 +92,7 @@ pub use index::{add_index, is_index_name, readable_indexes};
 pub use locality::{
     apply_locality, check_unplaced, missing_region_column, placed_error, set_region_constraint,
 };
+pub use materialized_view::new_materialized_view;
 pub use names::{
     display_name, index_name, inspected_table, new_name, object_name, table_name,
     undefined_database, user_relation, user_table,
@@ -351,8 +353,13 @@ impl<'a> Analyzer<'a> {
         }
     }
 
-    /// Resolves the target table of an INSERT, UPDATE or DELETE.
-    fn writable_table(&mut self, name: &ast::ObjectName) -> Result<(ResolvedTable<'a>, Place)> {
+    /// Resolves the target table of an INSERT, UPDATE or DELETE. Only an internal statement may
+    /// write a materialized view.
+    fn writable_table(
+        &mut self,
+        name: &ast::ObjectName,
+        is_internal: bool,
+    ) -> Result<(ResolvedTable<'a>, Place)> {
         // A WITH query does not hide the target.
         let ctes = std::mem::take(&mut self.ctes);
         let relation = self.lookup(name);
@@ -360,6 +367,9 @@ impl<'a> Analyzer<'a> {
         match relation? {
             NamedRelation::Table(view, _) if view.is_view() => Err(view_write_error(view.name())),
             NamedRelation::Table(table, database) => {
+                if !is_internal {
+                    table.refuse_materialized("change")?;
+                }
                 self.uses.insert(TableUse { table: table.id(), writes: true });
                 Ok((table, database))
             }

@@ -92,7 +92,10 @@ pub fn grant_objects(
                 let found = find_enum(path, catalog, name)?;
                 objects.push(found.ok_or_else(|| undefined_type(name))?.object());
             }
-            GrantTarget::Tables(_) | GrantTarget::Sequences(_) | GrantTarget::Views(_) => {
+            GrantTarget::Tables(_)
+            | GrantTarget::Sequences(_)
+            | GrantTarget::Views(_)
+            | GrantTarget::MaterializedViews(_) => {
                 let name = table_name_in(path, catalog, name)?;
                 let table = catalog.table(name.schema, &name.name);
                 if matches!(target, GrantTarget::Views(_))
@@ -100,6 +103,13 @@ pub fn grant_objects(
                     && table.is_none_or(|it| !it.is_view())
                 {
                     let message = format!("\"{}\" is not a view", name.shown);
+                    return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+                }
+                if matches!(target, GrantTarget::MaterializedViews(_))
+                    && catalog.has_relation(name.schema, &name.name)
+                    && table.is_none_or(|it| !it.is_materialized())
+                {
+                    let message = format!("\"{}\" is not a materialized view", name.shown);
                     return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
                 }
                 if table.is_some() && matches!(target, GrantTarget::Sequences(_)) {

@@ -171,7 +171,7 @@ impl Analyzer<'_> {
 
     pub(super) fn insert(&mut self, insert: &ast::Insert) -> Result<Output> {
         if insert.fills_new_table {
-            self.new_table = Some(self.writable_table(&insert.table)?.0.id());
+            self.new_table = Some(self.writable_table(&insert.table, true)?.0.id());
         }
         let scoped = self.with(insert.with.as_ref())?;
         let result = self.insert_inner(insert);
@@ -182,10 +182,11 @@ impl Analyzer<'_> {
     }
 
     fn insert_inner(&mut self, insert: &ast::Insert) -> Result<Output> {
-        let (table, database) = self.writable_table(&insert.table)?;
+        let (table, database) = self.writable_table(&insert.table, insert.fills_new_table)?;
         // The creator of a table needs no USAGE on its schema to fill it.
         let run_as = if insert.fills_new_table { RunAs::Invoker } else { self.run_as };
-        let table = Arc::clone(table.require(&mut self.needs, run_as, INSERT));
+        let privilege = if table.is_materialized() { 0 } else { INSERT };
+        let table = Arc::clone(table.require(&mut self.needs, run_as, privilege));
         let targets = insert_targets(insert, &table)?;
         let named = !insert.columns.is_empty();
         let (query, targets) = self.insert_source(&table, &insert.source, targets, named)?;
@@ -205,7 +206,9 @@ impl Analyzer<'_> {
             });
         }
         let conflict = self.conflict(insert, &table, &database)?;
-        self.needs.add_relation((run_as, table.id, INSERT), column_ids(&table, &targets));
+        if privilege != 0 {
+            self.needs.add_relation((run_as, table.id, INSERT), column_ids(&table, &targets));
+        }
         let updated: Vec<usize> = match &conflict {
             Conflict::Fail | Conflict::DoNothing => Vec::new(),
             Conflict::Upsert { .. } => (0..table.columns.len())
@@ -266,6 +269,10 @@ impl Analyzer<'_> {
         mut targets: Vec<usize>,
         named: bool,
     ) -> Result<(Subplan, Vec<usize>)> {
+        if let Some(view) = table.query() {
+            let relation = self.materialized_rows(table, view)?;
+            return self.assigned_rows(table, relation, targets, named);
+        }
         let query = match source {
             ast::InsertSource::DefaultValues => {
                 return Ok((self.values_plan(vec![Vec::new()], 0), Vec::new()));
@@ -289,7 +296,18 @@ impl Analyzer<'_> {
             }
             return Ok((self.values_plan(rows, width), targets));
         }
-        let mut relation = self.query(query)?;
+        let relation = self.query(query)?;
+        self.assigned_rows(table, relation, targets, named)
+    }
+
+    /// Casts the columns of a query to the types of the columns that they are inserted into.
+    fn assigned_rows(
+        &mut self,
+        table: &TableDesc,
+        mut relation: Relation,
+        mut targets: Vec<usize>,
+        named: bool,
+    ) -> Result<(Subplan, Vec<usize>)> {
         check_width(relation.columns.len(), &mut targets, named)?;
         let wanted = targets.iter().filter_map(|at| table.columns.get(*at)).map(|c| c.spec.ty);
         super::query::infer_param_types(&mut self.params, &mut relation, wanted)?;

@@ -47,7 +47,7 @@ impl Drafter<'_> {
         let table = self.table.id;
         for user in self.catalog.users_of(table) {
             let conditions = user.policies().iter().flat_map(|it| it.conditions());
-            let mut texts = user.view.iter().chain(conditions);
+            let mut texts = user.query().into_iter().chain(conditions);
             if texts.any(|it| it.is_affected_by_name(table, column, name)) {
                 let user = user.described();
                 let feature = format!(
