@@ -56,9 +56,9 @@ pub use resume_span::ResumeSpan;
 pub use short_path::try_serve;
 pub use transport::{LastKeepalive, SendTicket, Transport, TransportError};
 pub use txn::{
-    AsOf, CatalogVersions, CommitInfo, CommitKind, CommitOutcome, PendingReleases, ReadOptions,
-    RetryCause, SavepointId, Sleep, StalenessBound, Txn, TxnClient, TxnClientConfig, TxnCounts,
-    TxnDeadline, TxnError, TxnOptions,
+    AsOf, CatalogVersions, CommitInfo, CommitKind, CommitOutcome, LockMark, PendingReleases,
+    ReadOptions, RetryCause, SavepointId, Sleep, StalenessBound, Txn, TxnClient, TxnClientConfig,
+    TxnCounts, TxnDeadline, TxnError, TxnOptions,
 };
 
 /// Executes batches on whichever range holds their keys.

@@ -114,11 +114,12 @@ impl Txn {
                         policy = WaitPolicy::WaitBlock;
                         continue;
                     }
-                    // The range has global reads, and would push every further attempt too.
+                    // A range with global reads would push every further attempt too, and so could
+                    // readers if presence reads fix the timestamp. Neither pushes an intent.
                     CommitEvent::Failed(SendError::TxnRetry { needed })
-                        if self.is_ahead(needed) =>
+                        if self.is_ahead(needed) || self.refresher.has_presence() =>
                     {
-                        let message = format!("the range writes at {needed}, in the future");
+                        let message = format!("the range cannot write before {needed}");
                         CommitEvent::Failed(SendError::CrossRange { message })
                     }
                     CommitEvent::Failed(SendError::Ambiguous { .. })
@@ -128,7 +129,7 @@ impl Txn {
                     }
                     event => event,
                 },
-                CommitStep::Refresh(to) => match self.refresh(*to).await {
+                CommitStep::Refresh(to) => match self.refresh_for_commit(*to).await {
                     Ok(same) => CommitEvent::Refreshed(same),
                     Err(error) => CommitEvent::NotRefreshed(error),
                 },
@@ -261,6 +262,11 @@ impl Txn {
     async fn send_one_phase(&mut self, exact: bool, policy: WaitPolicy) -> CommitEvent {
         if self.meta.anchor.is_empty() {
             self.meta.anchor = self.buffer.first_key().cloned().unwrap_or_default();
+        }
+        // A validation cannot express a presence read, so the gateway must fix the timestamp.
+        if !exact && self.refresher.has_presence() {
+            let message = "the transaction has presence reads".to_owned();
+            return CommitEvent::Failed(SendError::CrossRange { message });
         }
         let mut requests = Vec::new();
         if !exact && !self.client.has(PlantedTxnBug::SkipRefresh) {

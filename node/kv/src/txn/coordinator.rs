@@ -390,7 +390,8 @@ impl Txn {
     /// Creates a savepoint for [`Txn::rollback_to`].
     pub fn savepoint(&mut self) -> SavepointId {
         self.buffer.register_savepoint(self.sequence);
-        SavepointId { sequence: self.sequence, locks: self.footprint.locks_taken() }
+        let (locks, reads) = (self.footprint.locks_taken(), self.refresher.reads_recorded());
+        SavepointId { sequence: self.sequence, locks, reads }
     }
 
     /// Releases a savepoint, so that no more writes are kept for it. Call this once for each call

@@ -3,9 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use crdb_proto::kv::{
-    BatchHeader, BatchRequest, ReleaseLocksRequest, Request, Savepoints, TxnStatus, request,
-};
+use crdb_proto::kv::{BatchHeader, BatchRequest, Request, Savepoints, TxnStatus, request};
 use prost::Message as _;
 
 use super::buffer::IntentBatch;
@@ -196,33 +194,21 @@ impl Txn {
         Ok(())
     }
 
+    /// Like [`Txn::rollback_to`], for a READ COMMITTED statement that is going to run again and has
+    /// shown no result. Nothing depends on the rows that it has read, so they are not validated.
+    pub async fn undo_statement(&mut self, start: SavepointId) -> Result<(), TxnError> {
+        self.rollback_to(start).await?;
+        self.refresher.forget_rows_since(start.reads);
+        Ok(())
+    }
+
     /// Releases the locks taken since `savepoint`, after a rollback to it. Locks whose release
     /// fails stay to the end of the transaction, which is always safe.
     pub async fn unlock_since(&mut self, savepoint: SavepointId) {
         let spans = self.footprint.locked_since(savepoint.locks);
-        // The commit no longer visits these keys, so it cannot release what is left here.
-        self.stray_locks |= !spans.is_empty();
         self.refresher.unlock(&spans);
-        let release = |span: crdb_proto::kv::Span| {
-            let release = ReleaseLocksRequest {
-                start: span.start,
-                end: span.end,
-                txn_id: self.meta.id.clone(),
-                ended: false,
-            };
-            Request { kind: Some(request::Kind::ReleaseLocks(release)) }
-        };
-        let releases: Vec<Request> = spans.into_iter().map(release).collect();
-        let limits = *self.client.limits();
-        let size = |request: &Request| request.encoded_len();
-        for requests in chunks(&releases, limits.cleanup_requests, limits.cleanup_bytes, size) {
-            let batch = BatchRequest { header: None, requests: requests.to_vec() };
-            if self.client.sender().send(batch).await.is_err() {
-                return;
-            }
-        }
         // A cancelled read may still acquire its lock.
-        if !self.unanswered {
+        if self.send_releases(spans).await && !self.unanswered {
             self.footprint.record_release_since(savepoint.locks);
         }
     }

@@ -129,6 +129,12 @@ impl Footprint {
         self.locks_taken
     }
 
+    /// Whether one of the first `taken` locked spans contains `key`.
+    pub(crate) fn is_locked_before(&self, key: &Bytes, taken: u64) -> bool {
+        let contains = |it: &LockedSpan| it.start == *key || it.start < *key && *key < it.end;
+        self.locked.iter().any(|it| it.number < taken && contains(it))
+    }
+
     /// The spans that only reads after the first `taken` have locked.
     pub(crate) fn locked_since(&self, taken: u64) -> Vec<Span> {
         let (mut older, newer): (Vec<&LockedSpan>, Vec<&LockedSpan>) =
@@ -154,6 +160,16 @@ impl Footprint {
     /// Notes that [`Self::locked_since`] was released.
     pub(crate) fn record_release_since(&mut self, taken: u64) {
         self.locked.retain(|it| it.number < taken);
+    }
+
+    /// Notes that `spans`, which are parts of [`Self::locked_since`], were released.
+    pub(crate) fn record_release(&mut self, spans: &[Span], taken: u64) {
+        self.locked.retain(|it| {
+            it.number < taken || {
+                let end = it.exclusive_end();
+                !spans.iter().any(|span| span.start <= it.start && end <= span.end)
+            }
+        });
     }
 
     /// Records that an intent is about to be written at a key of the write buffer.

@@ -34,7 +34,8 @@
 //!
 //! Isolation: under SERIALIZABLE, all reads are validated up to the commit timestamp. Under READ
 //! COMMITTED each statement has its own snapshot. Only locked reads, and those that ask for it, are
-//! validated at commit, so that no update is lost even if an unreplicated lock is.
+//! validated at commit, so that no update is lost even if an unreplicated lock is. `presence` has
+//! the reads that only a deletion invalidates.
 //!
 //! Invariants:
 //! 1. All reads of a statement see one snapshot. Under SERIALIZABLE all reads of the transaction
@@ -67,11 +68,13 @@ mod flush;
 mod footprint;
 mod global_reads;
 mod heartbeat;
+mod locks;
 mod metrics;
 mod open_reads;
 mod options;
 mod outcome;
 mod prefetch;
+mod presence;
 mod read;
 pub(crate) mod refresh;
 mod releases;
@@ -85,6 +88,6 @@ pub use deadline::TxnDeadline;
 pub use error::{RetryCause, TxnError};
 pub use heartbeat::Sleep;
 pub use metrics::TxnCounts;
-pub use options::{AsOf, ReadOptions, SavepointId, StalenessBound, TxnOptions};
+pub use options::{AsOf, LockMark, ReadOptions, SavepointId, StalenessBound, TxnOptions};
 pub use outcome::{CommitInfo, CommitKind, CommitOutcome};
 pub use releases::PendingReleases;

@@ -52,6 +52,9 @@ pub struct ReadOptions {
     pub budget_bytes: u64,
     /// Whether the commit validates the read even under READ COMMITTED.
     pub validate: bool,
+    /// Whether under READ COMMITTED the commit validates only the keys that a read has locked, and
+    /// not the absence of others.
+    pub allows_phantoms: bool,
 }
 
 /// A savepoint for [`super::Txn::rollback_to`].
@@ -61,4 +64,10 @@ pub struct SavepointId {
     pub(crate) sequence: u32,
     /// The number of locking reads before the savepoint.
     pub(crate) locks: u64,
+    /// The number of recorded reads before the savepoint.
+    pub(crate) reads: u64,
 }
+
+/// A position among the locks of a transaction; see [`super::Txn::lock_mark`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LockMark(pub(super) u64);

@@ -131,6 +131,9 @@ impl Txn {
         options: ReadOptions,
     ) -> Result<response::Kind, TxnError> {
         let skips = options.wait_policy == WaitPolicy::WaitSkip;
+        let allows_phantoms = options.allows_phantoms
+            && !options.validate
+            && self.options.isolation == Isolation::ReadCommitted;
         self.unread = false;
         match (request.kind, answer.and_then(|answer| answer.kind)) {
             (Some(request::Kind::Get(get)), Some(response::Kind::Get(value))) => {
@@ -138,7 +141,11 @@ impl Txn {
                     return Err(self.mark_aborted());
                 }
                 let locked = get.lock() != LockStrength::LockNone;
-                if !skips || locked && (value.value.is_some() || get.lock_absent) {
+                let has_lock = locked && (value.value.is_some() || get.lock_absent);
+                if allows_phantoms && has_lock {
+                    self.refresher.add_locked_key(&get.key, at);
+                } else if !skips || has_lock {
+                    let locked = locked && !allows_phantoms;
                     self.record_read(get.key, Bytes::new(), at, locked, options);
                 }
                 Ok(response::Kind::Get(value))
@@ -148,8 +155,14 @@ impl Txn {
                 if read.own_intents < self.footprint.count_confirmed(start, end) {
                     return Err(self.mark_aborted());
                 }
-                let locked = scan.lock() != LockStrength::LockNone;
-                if skips && locked {
+                let mut locked = scan.lock() != LockStrength::LockNone;
+                // Many keys would be merged into spans anyway.
+                let is_short = read.count == read.rows.len() as u64
+                    && read.rows.len() <= self.client.limits().refresh_spans / 4;
+                if locked && allows_phantoms && is_short {
+                    read.rows.iter().for_each(|row| self.refresher.add_locked_key(&row.key, at));
+                    locked = false;
+                } else if skips && locked {
                     for row in &read.rows {
                         self.record_read(row.key.clone(), Bytes::new(), at, true, options);
                     }
@@ -425,7 +438,7 @@ impl Txn {
     }
 
     /// Validates reads up to `timestamp`, and retries if a missed deadline has been extended.
-    async fn validate(
+    pub(super) async fn validate(
         &self,
         requests: Vec<Request>,
         timestamp: Timestamp,

@@ -17,8 +17,10 @@
 //! 2. The `since` of a span never exceeds the timestamp at which all of it was last known to be
 //!    valid.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use crdb_keys::{Timestamp, encoding};
+use crdb_keys::{Timestamp, encoding, layout};
 use crdb_proto::kv::{Isolation, Span, ValidateRequest};
 
 use super::buffer::detach;
@@ -33,6 +35,10 @@ pub(crate) struct Refresher {
     /// The number of spans beyond which adjacent ones are merged.
     max_spans: usize,
     spans: Vec<ReadSpan>,
+    /// The keys of the presence reads, at most `max_spans`.
+    required: BTreeMap<Bytes, PresenceRead>,
+    /// The number of reads that were recorded.
+    reads: u64,
     /// The approximate size of the data in all spans. `kept_bytes` covers those kept until the
     /// commit.
     bytes: u64,
@@ -51,6 +57,16 @@ struct ReadSpan {
     pinned: bool,
     /// Whether the whole span was read under the current uncertainty limit.
     certain: bool,
+    /// The number of reads that were recorded before the first one in this span.
+    number: u64,
+}
+
+/// The first read that found a required key.
+#[derive(Debug, Clone, Copy)]
+struct PresenceRead {
+    at: Timestamp,
+    /// The number of reads that were recorded before it.
+    number: u64,
 }
 
 impl ReadSpan {
@@ -71,18 +87,89 @@ impl ReadSpan {
 
 impl Refresher {
     pub(crate) fn new(isolation: Isolation, max_spans: usize) -> Self {
-        Self { isolation, max_spans, spans: Vec::new(), bytes: 0, kept_bytes: 0 }
+        let (spans, required) = (Vec::new(), BTreeMap::new());
+        Self { isolation, max_spans, spans, required, reads: 0, bytes: 0, kept_bytes: 0 }
     }
 
     /// Notes that a span was read at `since`; an empty end is the single key `start`.
     pub(crate) fn add(&mut self, start: Bytes, end: Bytes, since: Timestamp, locked: bool) {
         let locked = locked || self.isolation == Isolation::Serializable;
-        self.push(ReadSpan { start, end, since, locked, pinned: false, certain: true });
+        let number = self.next_number();
+        self.push(ReadSpan { start, end, since, locked, pinned: false, certain: true, number });
     }
 
     /// Like [`Self::add`], for a read that the commit validates at every isolation level.
     pub(crate) fn add_pinned(&mut self, start: Bytes, end: Bytes, since: Timestamp) {
-        self.push(ReadSpan { start, end, since, locked: true, pinned: true, certain: true });
+        let number = self.next_number();
+        self.push(ReadSpan {
+            start,
+            end,
+            since,
+            locked: true,
+            pinned: true,
+            certain: true,
+            number,
+        });
+    }
+
+    /// Like [`Self::add`] for a locked key, but never makes the commit validate a wider span.
+    pub(crate) fn add_locked_key(&mut self, key: &Bytes, since: Timestamp) {
+        let (start, end, number) = (detach(key), Bytes::new(), self.next_number());
+        let (locked, pinned, certain) = (true, false, true);
+        self.spans.push(ReadSpan { start, end, since, locked, pinned, certain, number });
+        if self.spans.len() > self.max_spans {
+            self.condense();
+        }
+    }
+
+    /// Notes that `key` had a value at `at`, and must have one at the commit. Beyond the limit, it
+    /// must have the same one.
+    pub(crate) fn add_presence(&mut self, key: &Bytes, at: Timestamp) {
+        if self.required.contains_key(key) {
+            return;
+        }
+        if self.required.len() >= self.max_spans {
+            return self.add_pinned(key.clone(), Bytes::new(), at);
+        }
+        let number = self.next_number();
+        self.required.insert(detach(key), PresenceRead { at, number });
+    }
+
+    pub(crate) fn has_room_for_presence(&self, keys: &[Bytes]) -> bool {
+        let new = keys.iter().filter(|key| !self.required.contains_key(*key)).count();
+        self.required.len() + new <= self.max_spans
+    }
+
+    pub(crate) fn has_presence(&self) -> bool {
+        !self.required.is_empty()
+    }
+
+    /// Returns the keys of the presence reads, in order.
+    pub(crate) fn required_keys(&self) -> Vec<Bytes> {
+        self.required.keys().cloned().collect()
+    }
+
+    pub(crate) fn reads_recorded(&self) -> u64 {
+        self.reads
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.reads += 1;
+        self.reads - 1
+    }
+
+    /// Under READ COMMITTED, drops the reads of table rows that followed the first `reads`.
+    pub(crate) fn forget_rows_since(&mut self, reads: u64) {
+        if self.isolation == Isolation::ReadCommitted {
+            let tables = layout::tables_span();
+            self.spans.retain(|it| it.number < reads || !tables.contains_key(&it.start));
+            self.forget_presence_since(reads);
+        }
+    }
+
+    /// Drops the presence reads of the keys that the first `reads` reads did not require.
+    pub(crate) fn forget_presence_since(&mut self, reads: u64) {
+        self.required.retain(|_, it| it.number < reads);
     }
 
     fn push(&mut self, span: ReadSpan) {
@@ -135,6 +222,7 @@ impl Refresher {
                 pinned: left.pinned || right.pinned,
                 // The gap between the two spans was not read.
                 certain: false,
+                number: left.number.min(right.number),
                 start: left.start,
             });
         }
@@ -143,13 +231,14 @@ impl Refresher {
 
     /// Whether the transaction may move to any timestamp.
     pub(crate) fn is_empty(&self) -> bool {
-        self.spans.is_empty()
+        self.spans.is_empty() && self.required.is_empty()
     }
 
     /// Returns the latest timestamp at which all reads are known to be valid, or `None` if there
     /// are none.
     pub(crate) fn reads_valid_at(&self) -> Option<Timestamp> {
-        self.spans.iter().map(|span| span.since).min()
+        let required = self.required.values().map(|it| it.at);
+        self.spans.iter().map(|span| span.since).chain(required).min()
     }
 
     /// Starts a statement, dropping the unlocked spans of the previous one.
@@ -182,6 +271,7 @@ impl Refresher {
             locked: false,
             pinned: false,
             certain: true,
+            number: 0,
         };
         self.spans.iter().rev().any(|read| read.certain && read.covers(&span))
     }

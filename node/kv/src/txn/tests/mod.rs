@@ -12,6 +12,7 @@ mod nonblocking;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod prefetch;
+mod presence;
 mod releases;
 mod rewrites;
 mod short_path;
