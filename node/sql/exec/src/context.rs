@@ -109,8 +109,9 @@ impl<'a> ExecCtx<'a> {
         params: &'a [Datum],
         cancel: &'a CancelFlag,
         write_flag: &'a WriteFlag,
-        txn: StatementTxn<'a>,
+        mut txn: StatementTxn<'a>,
     ) -> Self {
+        txn.allows_phantoms = info.env.dialect.rules().has_postgres_locks;
         Self {
             limits: &info.node.limits,
             info,

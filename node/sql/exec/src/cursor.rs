@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdb_kv::Txn;
+use crdb_kv::{LockMark, Txn};
 use crdb_sql_catalog::role::ROOT_ROLE;
 use crdb_sql_catalog::{Identity, Rights};
 use crdb_sql_expr::row_memory;
@@ -37,7 +37,18 @@ pub struct Cursor(Coroutine<'static, ()>);
 impl Cursor {
     /// Creates a cursor for a query without starting it.
     pub fn new(query_context: QueryContext) -> Self {
-        Self(Coroutine::new(|borrowed| run(query_context, borrowed)))
+        Self::with_restarts(query_context, None, None)
+    }
+
+    /// Like [`Self::new`], for a caller that runs the query again after a conflict, unless it has
+    /// returned more than `buffer` bytes. See [`StatementTxn::may_restart`] and
+    /// [`StatementTxn::first_attempt`].
+    pub fn with_restarts(
+        query_context: QueryContext,
+        buffer: Option<usize>,
+        first_attempt: Option<LockMark>,
+    ) -> Self {
+        Self(Coroutine::new(move |borrowed| run(query_context, borrowed, buffer, first_attempt)))
     }
 
     /// Returns the next non-empty batch, or `None` at the end. See [`Coroutine::advance`].
@@ -53,12 +64,22 @@ impl Cursor {
     }
 }
 
-async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
+async fn run(
+    query_context: QueryContext,
+    borrowed: BorrowedTxn,
+    mut buffer: Option<usize>,
+    first_attempt: Option<LockMark>,
+) -> Result<()> {
     let QueryContext { info, plan, params, cancel, write_flag, lock_timeout } = query_context;
     let StatementPlan::Query(query) = &plan.statement else {
         return Err(SqlError::internal("a cursor needs a query plan"));
     };
-    let txn = StatementTxn::borrowed(borrowed, lock_timeout);
+    let mut txn = StatementTxn::borrowed(borrowed, lock_timeout);
+    if buffer.is_some() {
+        txn.first_lock = Some(txn.kv()?.lock_mark());
+        txn.first_attempt = first_attempt;
+        txn.may_restart = true;
+    }
     let mut ctx = ExecCtx::new(&info, &params, &cancel, &write_flag, txn);
     ctx.report_missing_statistics(&plan.tables);
     let mut version = info.env.rights.catalog().map_or(0, |it| it.version());
@@ -71,6 +92,8 @@ async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
             ctx.yield_budget.spend().await?;
             bytes += row_memory(row);
         }
+        buffer = buffer.and_then(|left| left.checked_sub(bytes));
+        ctx.txn.may_restart = buffer.is_some();
         let is_foreign = ctx.has_foreign_rows;
         if !rows.is_empty()
             && let Some(borrowed) = ctx.txn.as_borrowed()

@@ -23,6 +23,7 @@ mod hash_aggregate;
 mod hash_filter;
 mod join;
 mod join_keys;
+mod key_lock;
 mod limit_fallback;
 mod merge;
 mod nested;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::Key;
-use crdb_kv::{CommitOutcome, ReadOptions, TxnError};
-use crdb_proto::kv::{Isolation, LockStrength, Response, WaitPolicy, response};
+use crdb_kv::{CommitOutcome, LockMark, ReadOptions, TxnError};
+use crdb_proto::kv::{Isolation, Response, WaitPolicy, response};
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_plan::physical::{LockWait, RowLock, Work};
 use crdb_sql_runtime::activity::{CancelFlag, WriteFlag};
@@ -25,8 +25,19 @@ pub struct StatementTxn<'a> {
     /// Whether plain reads also lock their rows, because the statement keeps conflicting with
     /// writers.
     pub locks_reads: bool,
+    /// Whether the session can still run the statement again after a conflict, and prefers that to
+    /// a wait that may deadlock.
+    pub may_restart: bool,
+    /// The start of the locks of the statement's first attempt, which later attempts still hold.
+    pub first_attempt: Option<LockMark>,
+    /// The start of this attempt's locks, unless other statements may run before it ends.
+    pub(super) first_lock: Option<LockMark>,
+    /// The number of exclusive key locks that the statement has asked for.
+    pub(super) locked_keys: usize,
     /// Whether the commit validates reads even under READ COMMITTED.
     pub(super) validates_reads: bool,
+    /// See [`ReadOptions::allows_phantoms`].
+    pub(super) allows_phantoms: bool,
     /// Whether an enclosing statement is still reading its snapshot.
     is_nested: bool,
     /// The inserted key that made the last write fail, because it exists.
@@ -65,22 +76,18 @@ pub(super) enum LookupResult {
     OverBudget(usize),
 }
 
-/// Returns the KV lock strength for a row lock.
-pub(super) fn strength(lock: Option<RowLock>) -> LockStrength {
-    match lock {
-        None => LockStrength::LockNone,
-        Some(lock) if lock.exclusive => LockStrength::LockExclusive,
-        Some(_) => LockStrength::LockShared,
-    }
-}
-
 impl<'a> StatementTxn<'a> {
     pub fn new(kv: &'a mut crdb_kv::Txn, autocommit: bool, lock_timeout: Duration) -> Self {
         Self {
+            first_attempt: None,
+            first_lock: Some(kv.lock_mark()),
+            may_restart: false,
+            locked_keys: 0,
             access: TxnAccess::Exclusive(kv),
             autocommit,
             locks_reads: false,
             validates_reads: false,
+            allows_phantoms: false,
             is_nested: false,
             duplicate: None,
             locked_absent: BTreeSet::new(),
@@ -94,10 +101,15 @@ impl<'a> StatementTxn<'a> {
     /// Creates the view for a coroutine.
     pub fn borrowed(borrowed: BorrowedTxn, lock_timeout: Duration) -> Self {
         Self {
+            first_attempt: None,
+            first_lock: None,
+            may_restart: false,
+            locked_keys: 0,
             access: TxnAccess::Borrowed(Box::new(borrowed)),
             autocommit: false,
             locks_reads: false,
             validates_reads: false,
+            allows_phantoms: false,
             is_nested: false,
             duplicate: None,
             locked_absent: BTreeSet::new(),
@@ -125,7 +137,7 @@ impl<'a> StatementTxn<'a> {
         }
     }
 
-    fn kv(&mut self) -> Result<&mut crdb_kv::Txn> {
+    pub(super) fn kv(&mut self) -> Result<&mut crdb_kv::Txn> {
         match &mut self.access {
             TxnAccess::Exclusive(kv) => Ok(kv),
             TxnAccess::Borrowed(borrowed) => borrowed.txn(),
@@ -203,7 +215,7 @@ impl<'a> StatementTxn<'a> {
         }
     }
 
-    fn options(&self, wait: LockWait) -> ReadOptions {
+    pub(super) fn options(&self, wait: LockWait) -> ReadOptions {
         let wait_policy = match wait {
             LockWait::Block => WaitPolicy::WaitBlock,
             LockWait::Fail => WaitPolicy::WaitError,
@@ -213,6 +225,7 @@ impl<'a> StatementTxn<'a> {
             wait_policy,
             lock_timeout: self.lock_timeout,
             validate: self.validates_reads,
+            allows_phantoms: self.allows_phantoms && !self.locks_reads,
             ..ReadOptions::default()
         }
     }
@@ -311,7 +324,7 @@ impl<'a> StatementTxn<'a> {
 }
 
 /// Converts a failed read of `table` into a SQL error.
-fn read_error(error: TxnError, table: &TableDesc) -> SqlError {
+pub(super) fn read_error(error: TxnError, table: &TableDesc) -> SqlError {
     match error {
         TxnError::LockConflict { timed_out: false, .. } => SqlError::new(
             SqlState::LOCK_NOT_AVAILABLE,

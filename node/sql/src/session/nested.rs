@@ -47,6 +47,8 @@ impl Session {
             lock_timeout: self.lock_timeout,
             autocommit: false,
             locks_reads: false,
+            may_restart: false,
+            first_attempt: None,
             buffer: usize::MAX,
         };
         let version = info.env.catalog.as_ref().map_or(0, |it| it.version());

@@ -31,6 +31,10 @@ pub(super) struct PlanRun<'a> {
     pub(super) autocommit: bool,
     /// See [`StatementTxn::locks_reads`].
     pub(super) locks_reads: bool,
+    /// See [`StatementTxn::may_restart`].
+    pub(super) may_restart: bool,
+    /// See [`StatementTxn::first_attempt`].
+    pub(super) first_attempt: Option<crdb_kv::LockMark>,
     /// The bytes of rows that a query may buffer before it returns a partial result.
     pub(super) buffer: usize,
 }
@@ -165,6 +169,8 @@ impl PlanRun<'_> {
         let kv = kv_slot.as_mut().ok_or_else(no_transaction)?;
         let mut txn = StatementTxn::new(kv, self.autocommit, self.lock_timeout);
         txn.locks_reads = self.locks_reads;
+        txn.may_restart = self.may_restart;
+        txn.first_attempt = self.first_attempt;
         let mut ctx = ExecCtx::new(self.info, self.params, self.cancel, self.write_flag, txn);
         ctx.report_missing_statistics(&plan.tables);
         Ok(ctx)
@@ -189,7 +195,11 @@ impl PlanRun<'_> {
         drop(ctx);
         let account = || Account::new(&self.info.memory, &self.info.node.limits);
         let (mut rows, mut bytes, mut memory) = (Vec::new(), 0, account());
-        let mut cursor = Cursor::new(self.query_context(plan));
+        let mut cursor = Cursor::with_restarts(
+            self.query_context(plan),
+            self.may_restart.then_some(self.buffer),
+            self.first_attempt,
+        );
         while let Some(mut batch) = cursor.next(kv_slot).await? {
             bytes += batch.bytes;
             memory.resize_to(bytes)?;

@@ -18,6 +18,8 @@ use super::{CancelFlag, Execution, Session};
 pub(super) struct RetryState {
     count: u32,
     cause: String,
+    /// The start of the locks of the first attempt in the current KV transaction.
+    pub(super) first_lock: Option<crdb_kv::LockMark>,
 }
 
 impl RetryState {
@@ -41,6 +43,11 @@ impl RetryState {
         Ok(())
     }
 
+    /// Whether the statement has lost so few conflicts that it may risk another.
+    pub(super) fn is_optimistic(&self, session: &Session) -> bool {
+        self.count < session.info.node.limits.optimistic_tries
+    }
+
     /// Whether the next attempt of an autocommit statement locks what it reads. This helps only a
     /// serializable write, whose commit must validate its reads.
     pub(super) fn locks_reads(
@@ -49,7 +56,7 @@ impl RetryState {
         isolation: Isolation,
         plan: &StatementPlan,
     ) -> bool {
-        self.count >= session.info.node.limits.optimistic_tries
+        !self.is_optimistic(session)
             && isolation == Isolation::Serializable
             && plan.writes().next().is_some()
     }
@@ -97,6 +104,7 @@ impl Session {
             {
                 return Ok(());
             }
+            retries.first_lock = None;
             match self.replay(&retries.cause, cancel).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {
@@ -135,7 +143,9 @@ impl Session {
                 LogStep::Statement { prepared, params, micros, rows, tag } => {
                     self.set_transaction_time(Some(began));
                     self.info.env.statement_micros = *micros;
-                    match self.attempt_statement(prepared, params, cancel, usize::MAX).await {
+                    let first = &mut RetryState::default();
+                    match self.attempt_statement(prepared, params, cancel, usize::MAX, first).await
+                    {
                         Ok(Execution::Complete(result))
                             if result.rows == *rows && result.tag == *tag => {}
                         Ok(_) => return Ok(false),

@@ -60,6 +60,9 @@ impl Session {
                 lock_timeout: self.lock_timeout,
                 autocommit: true,
                 locks_reads: retries.locks_reads(self, modes.isolation, &plan.statement),
+                // Each attempt is a new transaction, which loses the locks that it has waited for.
+                may_restart: retries.is_optimistic(self),
+                first_attempt: None,
                 buffer,
             };
             let mut kv_slot = Some(kv);
@@ -119,7 +122,8 @@ impl Session {
         let began = self.open_transaction()?.micros;
         loop {
             self.set_transaction_time(Some(began));
-            let error = match self.attempt_statement(prepared, params, cancel, buffer).await {
+            let attempt = self.attempt_statement(prepared, params, cancel, buffer, &mut retries);
+            let error = match attempt.await {
                 Ok(answer) => {
                     if let Execution::Complete(result) = &answer {
                         self.log_statement(prepared, params, result);
@@ -141,6 +145,7 @@ impl Session {
         params: &[Datum],
         cancel: &CancelFlag,
         buffer: usize,
+        retries: &mut RetryState,
     ) -> Result<Execution> {
         let as_of = self.txn_as_of();
         let (snapshot, plan) = self.plan_of(prepared, params, cancel, as_of).await?;
@@ -162,6 +167,7 @@ impl Session {
         kv.report_release(&self.releases);
         kv.set_lock_timeout(lock_timeout);
         let mark = committed.then(|| kv.savepoint());
+        retries.first_lock = retries.first_lock.or(Some(kv.lock_mark()));
         self.registration.count_in_open_txn(open.info());
         self.check_read_only(&plan.statement, read_only, as_of)?;
         let ran = if plan.tables.has_nested {
@@ -175,6 +181,8 @@ impl Session {
                 lock_timeout: self.lock_timeout,
                 autocommit: false,
                 locks_reads: false,
+                may_restart: retries.is_optimistic(self),
+                first_attempt: retries.first_lock,
                 buffer,
             };
             let open = self.txn.as_mut().ok_or_else(no_transaction)?;
@@ -201,7 +209,7 @@ impl Session {
                 Ok(Execution::Partial(result, rest))
             }
             (Err(error), Some(mark)) if error.retry == Some(Retry::Conflict) => {
-                kv.rollback_to(mark).await.map_err(txn_error)?;
+                kv.undo_statement(mark).await.map_err(txn_error)?;
                 kv.release(mark);
                 Err(error)
             }

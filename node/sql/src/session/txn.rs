@@ -462,6 +462,8 @@ impl OpenTxn {
             Box::pin(kv.validate_locks(Some(id))).await.map_err(txn_error)?;
             kv.rollback_to(id).await.map_err(txn_error)?;
             kv.unlock_since(id).await;
+            // The commit repeats every deferred check, so no earlier write relies on these reads.
+            kv.forget_presence_since(id);
         }
         self.savepoints.truncate(at + 1);
         if let Some(schema) = &self.schema {

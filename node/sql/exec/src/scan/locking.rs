@@ -9,7 +9,7 @@ use crdb_value::{Result, Row};
 
 use super::ScanOp;
 use crate::ExecCtx;
-use crate::txn::strength;
+use crate::key_lock::ReadLocks;
 
 impl ScanOp<'_> {
     /// Reads and locks the next page of `spans`, at most `left` rows.
@@ -22,9 +22,11 @@ impl ScanOp<'_> {
         let Some(span) = spans.pop() else { return Ok(Vec::new()) };
         let most = self.page_rows(ctx);
         let wanted = left.map_or(most, |left| left.min(most));
-        let request =
-            ScanRequest { lock: strength(self.scan.lock).into(), ..self.request(ctx, wanted) };
-        let pairs = self.read_to_lock(ctx, (span, spans), (request, self.scan.lock), left).await?;
+        let locks = ReadLocks::new(ctx, &self.scan.table, self.scan.lock)?;
+        let request = ScanRequest { lock: locks.row.into(), ..self.request(ctx, wanted) };
+        let mut pairs =
+            self.read_to_lock(ctx, (span, spans), (request, self.scan.lock), left).await?;
+        locks.lock_keys(ctx, &self.scan.table, &mut pairs).await?;
         self.decode_all(ctx, pairs).await
     }
 

@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use crdb_keys::{Span, layout};
-use crdb_proto::kv::KeyValue;
+use crdb_proto::kv::{KeyValue, LockStrength};
 use crdb_sql_catalog::encoding::{RowDecoder, encode_row_key};
 use crdb_sql_expr::row_memory;
 use crdb_sql_plan::physical::{Access, LockWait, Point, RowLock, Scan, ScanOrder, ScanSpans};
@@ -42,7 +42,8 @@ use self::pushed::{Consumer, PushedScan};
 use super::ExecCtx;
 use super::batch::{retain_matching, row_count};
 use super::context::{LookupSizer, ScanKey};
-use super::txn::{LookupResult, strength};
+use super::key_lock::ReadLocks;
+use super::txn::LookupResult;
 
 /// The operator for table scans and key lookups.
 pub(super) struct ScanOp<'p> {
@@ -435,10 +436,9 @@ impl<'p> ScanOp<'p> {
         if prefetch && self.lookups.largest > 0 && behind.last().is_some_and(Span::is_point) {
             let next = self.next_keys(ctx, behind);
             let budget = Some(LookupSizer::budget(ctx.limits));
-            self.prefetched_keys = ctx
-                .txn
-                .read_ahead(build_gets(&next, self.scan.lock), budget)?
-                .then_some(next.len());
+            let gets =
+                build_gets(&next, ReadLocks::new(ctx, &self.scan.table, self.scan.lock)?.row);
+            self.prefetched_keys = ctx.txn.read_ahead(gets, budget)?.then_some(next.len());
         }
         let Some(rows) = self.look_up(ctx, &keys).await? else {
             self.prefetched_keys = None;
@@ -484,7 +484,9 @@ impl<'p> ScanOp<'p> {
         keys: &[Bytes],
         lock: Option<RowLock>,
     ) -> Result<Option<Vec<KeyValue>>> {
-        let read = self.read_within_budget(ctx, build_gets(keys, lock), self.wait_policy).await?;
+        let locks = ReadLocks::new(ctx, &self.scan.table, lock)?;
+        let gets = build_gets(keys, locks.row);
+        let read = self.read_within_budget(ctx, gets, self.wait_policy).await?;
         let Some(mut reply) = read else { return Ok(None) };
         let mut pairs = Vec::with_capacity(keys.len());
         for (i, key) in keys.iter().enumerate() {
@@ -493,6 +495,7 @@ impl<'p> ScanOp<'p> {
             self.lookups.record_row_size(value.len());
             pairs.push(KeyValue { key: key.clone(), value });
         }
+        locks.lock_keys(ctx, &self.scan.table, &mut pairs).await?;
         Ok(Some(pairs))
     }
 
@@ -527,10 +530,10 @@ impl<'p> ScanOp<'p> {
 }
 
 /// Returns the gets for `keys`.
-fn build_gets(keys: &[Bytes], lock: Option<RowLock>) -> Batch {
+fn build_gets(keys: &[Bytes], lock: LockStrength) -> Batch {
     let mut batch = Batch::new();
     for key in keys {
-        batch.get_locked(key.clone(), strength(lock), false);
+        batch.get_locked(key.clone(), lock, false);
     }
     batch
 }
@@ -574,13 +577,21 @@ pub(super) async fn read_point(
     let Point::Key(key) = point else { return Ok(None) };
     ctx.has_foreign_rows |=
         !scan.foreign_spans.is_empty() && scan.is_foreign(&Span::point(key.clone()));
+    let locks = ReadLocks::new(ctx, &scan.table, scan.lock)?;
     let mut batch = Batch::new();
-    batch.get_locked(key.clone(), strength(scan.lock), false);
+    batch.get_locked(key.clone(), locks.row, false);
     let mut reply = ctx.txn.read_locking(batch, scan.lock, &scan.table).await?;
     let Some(value) = reply.value(0)? else { return Ok(None) };
     let row = RowDecoder::new(&scan.table, &scan.needed).decode(&key, &value)?;
-    match &scan.filter {
-        Some(filter) if !filter.eval_bool(&ctx.eval(), &row)? => Ok(None),
-        _ => Ok(Some(row)),
+    if let Some(filter) = &scan.filter
+        && !filter.eval_bool(&ctx.eval(), &row)?
+    {
+        return Ok(None);
     }
+    if locks.has_key_lock() {
+        let mut pairs = vec![KeyValue { key, value }];
+        locks.lock_keys(ctx, &scan.table, &mut pairs).await?;
+        return Ok(pairs.pop().map(|_| row));
+    }
+    Ok(Some(row))
 }

@@ -151,6 +151,7 @@ impl TableUpdates {
     ) -> Result<()> {
         match step {
             KeyStep::Restrict(mut checks) => {
+                Box::pin(checks.wait_for_referencing(ctx)).await?;
                 checks.retain_suspects(ctx).await?;
                 // An earlier action may have changed a column that it shares with this key.
                 if !checks.values.is_empty() && !self.rows.is_empty() {

@@ -11,6 +11,7 @@ use crdb_keys::Key;
 use crdb_sql_catalog::encoding::{RowDecoder, encode_row_key};
 use crdb_sql_plan::physical::{Conflict, IndexWriter, InsertPlan};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
+use futures::FutureExt as _;
 
 use super::entries::{index_entry, lock_all, rival_keys};
 use super::policy::{CheckedRow, check_policies};
@@ -21,6 +22,7 @@ use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 use crate::apply::apply;
 use crate::build::build;
+use crate::key_lock::shares_keys;
 
 /// A row's unique key in an arbiter: the position of a secondary index, or `None` for the primary
 /// key.
@@ -109,7 +111,7 @@ async fn lock_existing_rows(
 ) -> Result<Option<HashMap<ArbiterKey, Arc<Row>>>> {
     let (table, wanted) = (&plan.table, vec![true; plan.table.columns.len()]);
     let decoder = RowDecoder::new(table, &wanted);
-    let mut found = HashMap::new();
+    let (mut found, mut existing, mark) = (HashMap::new(), Vec::new(), ctx.txn.kv()?.lock_mark());
     if plan.resolves_primary_key {
         let identities: Vec<Key> =
             rows.iter().map(|(key, row)| identity(table, key, row)).collect();
@@ -120,6 +122,7 @@ async fn lock_existing_rows(
         };
         for (identity, (key, value)) in locked {
             found.insert((None, identity), Arc::new(decoder.decode(&key, &value)?));
+            existing.push(key);
         }
     }
     for (at, writer) in arbiters(plan) {
@@ -140,6 +143,7 @@ async fn lock_existing_rows(
             if let Some(value) = value {
                 row_keys.push(encode_row_key(table, &entries.decode(key, &value)?));
                 hits.push(part);
+                existing.push(key.clone());
             }
         }
         let Some(values) = lock_keys(ctx, table, &row_keys).await? else { return Ok(None) };
@@ -152,6 +156,11 @@ async fn lock_existing_rows(
             })?;
             found.insert((Some(at), part), Arc::new(decoder.decode(key, &value)?));
         }
+        existing.extend(row_keys);
+    }
+    // PostgreSQL leaves these rows unlocked.
+    if matches!(plan.conflict, Conflict::DoNothing) && shares_keys(ctx, table)? {
+        ctx.txn.kv()?.unlock_discarded(&existing, mark).boxed().await;
     }
     if !plan.foreign_spans.is_empty() {
         let is_foreign = |key: Key| plan.foreign_spans.iter().any(|it| it.contains_key(&key));

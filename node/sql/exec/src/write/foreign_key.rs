@@ -8,20 +8,27 @@
 //! Invariant: the commit validates the reads of all checks, at every isolation level. Of two
 //! transactions that together would violate a constraint, each has read what the other writes, so
 //! at most one commits. The shared locks under READ COMMITTED only turn that conflict into a wait.
+//! With key locks, the referencing side validates only that the referenced key still exists, and
+//! the referenced row may be updated meanwhile.
 
 use std::collections::BTreeMap;
+use std::iter;
 use std::sync::Arc;
 
+use crdb_keys::Key;
 use crdb_sql_catalog::elements::KeyAction;
-use crdb_sql_catalog::encoding::format_values;
+use crdb_sql_catalog::encoding::{encode_row_key, format_values};
 use crdb_sql_catalog::regions::Locality;
 use crdb_sql_expr::{SlotRows, SlotValue};
 use crdb_sql_plan::physical::{ForeignKeyPlan, KeyProbe, LockWait, RowLock, Scan, TableRules};
+use crdb_sql_runtime::kv::txn_error;
 use crdb_sql_runtime::planted::PlantedSqlBug;
-use crdb_value::{Datum, Result, Row, RowSet, SqlError, SqlState, SqlType};
+use crdb_sqlfront::ast::LockStrength;
+use crdb_value::{Datum, Result, Row, RowMap, RowSet, SqlError, SqlState, SqlType};
 
 use super::entries::RowChange;
 use crate::ExecCtx;
+use crate::key_lock::{can_restart, check_unchanged, lock_shared, shares_keys};
 use crate::pending_keys::{DeferredChecks, KeyChecks, KeyEvent};
 use crate::scan::ScanOp;
 
@@ -50,6 +57,8 @@ pub(super) struct ProbeScan<'p> {
     op: ScanOp<'p>,
     /// The slot with the values, which the scan's filter reads.
     slots: Vec<SlotValue>,
+    /// Whether the commit validates the scan.
+    is_validated: bool,
 }
 
 impl<'p> ProbeScan<'p> {
@@ -75,13 +84,14 @@ impl<'p> ProbeScan<'p> {
             ctx.yield_budget.spend().await?;
             keys.push(row);
         }
-        Ok(Self { op, slots: vec![SlotValue::Rows(Arc::new(keys))] })
+        Ok(Self { op, slots: vec![SlotValue::Rows(Arc::new(keys))], is_validated: true })
     }
 
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         let memory = ctx.memory;
         std::mem::swap(&mut ctx.slots, &mut self.slots);
-        ctx.txn.validates_reads = !ctx.info.node.has_bug(PlantedSqlBug::UnvalidatedForeignKeys);
+        ctx.txn.validates_reads =
+            self.is_validated && !ctx.info.node.has_bug(PlantedSqlBug::UnvalidatedForeignKeys);
         let rows = Box::pin(self.op.next(ctx)).await;
         ctx.txn.validates_reads = false;
         std::mem::swap(&mut ctx.slots, &mut self.slots);
@@ -151,15 +161,117 @@ pub(super) async fn retain_orphans(
     let locks = ctx.txn.is_read_committed()?
         && key.parent.scan.table.locality() != Locality::Global
         && !ctx.info.node.has_bug(PlantedSqlBug::UnvalidatedForeignKeys);
-    let lock = locks.then_some(RowLock { exclusive: false, wait: LockWait::Block });
+    let lock = locks.then_some(RowLock { strength: LockStrength::Share, wait: LockWait::Block });
     retain_by_presence(ctx, &key.parent, lock, values, false).await
 }
 
+/// Returns the primary key of one row for each of `values` that has any. The commit does not
+/// validate this read. The probe must have an index.
+async fn find_row_keys(
+    ctx: &mut ExecCtx<'_>,
+    probe: &KeyProbe,
+    values: &[Row],
+) -> Result<RowMap<Key>> {
+    let mut scan = probe.scan.clone();
+    scan.filter = None;
+    for (at, needed) in scan.needed.iter_mut().enumerate() {
+        *needed |= probe.scan.table.is_key_column(at);
+    }
+    let (mut missing, mut keys) = (RowSet::from_iter(values.iter().cloned()), RowMap::default());
+    let mut rows = ProbeScan::new(ctx, probe, &scan, (values.to_vec(), Partitions::All)).await?;
+    rows.is_validated = false;
+    while !missing.is_empty()
+        && let Some(rows) = rows.next(ctx).await?
+    {
+        for row in rows {
+            if let Some(value) = missing.take(&probe.value(&row)) {
+                keys.insert(value, encode_row_key(&scan.table, &row));
+            }
+        }
+    }
+    Ok(keys)
+}
+
+/// Returns for each of `values` the one key that exists only while a row has that value, or `None`
+/// if the probe's index has no such keys.
+fn witness_keys(probe: &KeyProbe, values: &[Row]) -> Option<Vec<Key>> {
+    let (scan, lookup) = (&probe.scan, probe.lookup.as_ref()?);
+    let key = scan.index().map_or(&scan.table.primary.key, |it| &it.layout.key);
+    if !probe.columns.iter().all(|at| key.iter().any(|part| part.column == *at)) {
+        return None;
+    }
+    let witness =
+        |value: &Row| match lookup.padded_spans(scan, iter::once(value), &probe.padding).as_slice()
+        {
+            [span] if span.is_point() => Some(span.start.clone()),
+            _ => None,
+        };
+    values.iter().map(witness).collect()
+}
+
+/// Like [`retain_orphans`] for the values of new referencing rows. Where it can, it locks the
+/// referenced rows FOR KEY SHARE.
+async fn retain_new_orphans(
+    ctx: &mut ExecCtx<'_>,
+    key: &ForeignKeyPlan,
+    values: &mut Vec<Row>,
+) -> Result<()> {
+    let (probe, table) = (&key.parent, &key.parent.scan.table);
+    if !shares_keys(ctx, table)? || ctx.info.node.has_bug(PlantedSqlBug::UnvalidatedForeignKeys) {
+        return retain_orphans(ctx, key, values).await;
+    }
+    let mut orphans = RowSet::default();
+    for chunk in values.chunks(ctx.limits.lookup_keys) {
+        let mut seen = RowSet::default();
+        let mut chunk =
+            Vec::from_iter(chunk.iter().filter(|it| seen.insert(Row::clone(it))).cloned());
+        let kv = ctx.txn.kv()?;
+        let witnesses = witness_keys(probe, &chunk).filter(|keys| kv.can_require_present(keys));
+        let Some(witnesses) = witnesses else {
+            retain_orphans(ctx, key, &mut chunk).await?;
+            orphans.extend(chunk);
+            continue;
+        };
+        let rows = find_row_keys(ctx, probe, &chunk).await?;
+        let mut row_keys = Vec::from_iter(rows.values().cloned());
+        row_keys.sort();
+        lock_shared(ctx, table, &row_keys, LockWait::Block).await?;
+        let (found, absent): (Vec<_>, Vec<_>) =
+            chunk.into_iter().zip(witnesses).partition(|(value, _)| rows.contains_key(value));
+        let (found, witnesses): (Vec<Row>, Vec<Key>) = found.into_iter().unzip();
+        // A row may have gone since the snapshot, above all during a wait for its lock.
+        let present = ctx.txn.kv()?.require_present(&witnesses).await.map_err(txn_error)?;
+        orphans.extend(absent.into_iter().map(|(value, _)| value));
+        orphans.extend(found.into_iter().zip(present).filter(|it| !it.1).map(|it| it.0));
+    }
+    values.retain(|value| orphans.contains(value));
+    Ok(())
+}
+
 impl KeyChecks {
+    /// Waits for the transactions that are deleting rows which reference a removed value, and
+    /// restarts the statement if one of them commits. The check would fail on those rows.
+    pub(super) async fn wait_for_referencing(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let (probe, table) = (&self.key.child, &self.key.child.scan.table);
+        let applies = self.event != KeyEvent::Referenced && probe.lookup.is_some();
+        if !(applies && shares_keys(ctx, table)? && can_restart(ctx)?) {
+            return Ok(());
+        }
+        for chunk in self.values.chunks(ctx.limits.lookup_keys) {
+            let mut rows = Vec::from_iter(find_row_keys(ctx, probe, chunk).await?.into_values());
+            rows.sort();
+            lock_shared(ctx, table, &rows, LockWait::Block).await?;
+            check_unchanged(ctx, &rows).await?;
+        }
+        Ok(())
+    }
+
     /// Drops the values that pass the cheaper half of the check, which usually all do.
     pub(super) async fn retain_suspects(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         match self.event {
-            KeyEvent::Referenced => retain_orphans(ctx, &self.key, &mut self.values).await,
+            KeyEvent::Referenced => {
+                Box::pin(retain_new_orphans(ctx, &self.key, &mut self.values)).await
+            }
             _ => retain_by_presence(ctx, &self.key.child, None, &mut self.values, true).await,
         }
     }
@@ -306,6 +418,9 @@ pub(super) async fn check_at_end(
     all.extend(std::mem::take(&mut ctx.foreign_keys.checks).into_values());
     all.sort_by_key(|checks| (checks.event, checks.key.desc.oid));
     for mut checks in all {
+        if !deferred.as_deref().is_some_and(|deferred| deferred.defers(&checks)) {
+            Box::pin(checks.wait_for_referencing(ctx)).await?;
+        }
         checks.retain_suspects(ctx).await?;
         match deferred.as_deref_mut().filter(|deferred| deferred.defers(&checks)) {
             Some(deferred) => deferred.add(checks, ctx.limits.memory_bytes)?,

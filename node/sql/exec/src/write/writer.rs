@@ -11,6 +11,7 @@ use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::encoding::{checked_row_value, encode_row_key};
 use crdb_sql_plan::physical::TableRules;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
+use futures::FutureExt as _;
 
 use super::computed::fill_row;
 use super::entries::{RowChange, write_entries};
@@ -18,6 +19,7 @@ use super::foreign_key::queue_key_work;
 use super::rows::duplicate_key_error;
 use super::unique::{check_absent, check_distinct, identity, unique_violation};
 use crate::ExecCtx;
+use crate::key_lock::{has_key_locks, lock_for_removal};
 use crate::staged_writes::StagedChange;
 use crate::txn::NewKeys;
 
@@ -179,6 +181,14 @@ async fn update_rows(
         }
         keys.push((encode_row_key(table, old), ctx.row_key(table, new)?));
     }
+    if has_key_locks(ctx, table) {
+        let columns = unique_columns(rules);
+        let rekeyed = keys.iter().zip(&updates).filter(|((old_key, new_key), (old, new))| {
+            old_key != new_key || columns.iter().any(|at| old.get(*at) != new.get(*at))
+        });
+        let rekeyed = Vec::from_iter(rekeyed.map(|((old_key, _), _)| old_key.clone()));
+        lock_for_removal(ctx, table, &rekeyed).boxed().await?;
+    }
     let (mut moved_keys, mut moved) = (Vec::new(), Vec::new());
     let mut old_keys = HashSet::new();
     let any_moves = keys.iter().any(|(old, new)| old != new);
@@ -219,8 +229,23 @@ async fn update_rows(
     Ok(moved)
 }
 
+/// Lists the columns of the secondary indexes that a foreign key could reference.
+fn unique_columns(rules: &TableRules) -> Vec<usize> {
+    let own = rules.indexes.iter().filter(|it| it.layout.primary.id == rules.table.primary.id);
+    let unique = own
+        .filter_map(|it| it.index.as_ref())
+        .filter(|it| it.layout.desc.unique && it.predicate.is_none() && it.expressions.is_empty());
+    unique.flat_map(|it| &it.layout.key).map(|part| part.column).collect()
+}
+
 async fn delete_rows(ctx: &mut ExecCtx<'_>, rules: &TableRules, rows: &[Row]) -> Result<()> {
     let table = &rules.table;
+    if has_key_locks(ctx, table) {
+        for chunk in rows.chunks(ctx.limits.lookup_keys) {
+            let keys = Vec::from_iter(chunk.iter().map(|row| encode_row_key(table, row)));
+            lock_for_removal(ctx, table, &keys).boxed().await?;
+        }
+    }
     for row in rows {
         ctx.yield_budget.spend().await?;
         ctx.txn.delete(encode_row_key(table, row)).await?;

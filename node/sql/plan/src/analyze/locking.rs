@@ -5,7 +5,6 @@ use std::sync::Arc;
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_expr::Expr;
 use crdb_sqlfront::ast;
-use crdb_sqlfront::ast::LockStrength;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::Analyzer;
@@ -29,7 +28,7 @@ impl Analyzer<'_> {
         for clause in &query.locking {
             check(query, clause)?;
             let lock = RowLock {
-                exclusive: clause.strength >= LockStrength::NoKeyUpdate,
+                strength: clause.strength,
                 wait: match clause.wait {
                     ast::LockWait::Block => LockWait::Block,
                     ast::LockWait::NoWait => LockWait::Fail,

@@ -1,5 +1,7 @@
 //! The locks that a query takes on its rows.
 
+use crdb_sqlfront::ast::LockStrength;
+
 use super::scan::Scan;
 
 /// A table whose rows are locked after the joins, filters and sort of its query.
@@ -15,8 +17,8 @@ pub struct LockTarget {
 /// The lock that a scan takes on each row that it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowLock {
-    /// Whether the lock is exclusive. A shared lock blocks only writers.
-    pub exclusive: bool,
+    /// The strength as written. The session's dialect decides which strengths differ.
+    pub strength: LockStrength,
     pub wait: LockWait,
 }
 
@@ -33,7 +35,7 @@ pub enum LockWait {
 
 impl RowLock {
     /// The lock that a statement takes on the rows that it is about to change.
-    pub const WRITE: Self = Self { exclusive: true, wait: LockWait::Block };
+    pub const WRITE: Self = Self { strength: LockStrength::NoKeyUpdate, wait: LockWait::Block };
 
     /// Combines two locks into the stronger mode and the stricter wait policy.
     pub fn and(self, other: Option<Self>) -> Self {
@@ -43,6 +45,6 @@ impl RowLock {
             (LockWait::Skip, _) | (_, LockWait::Skip) => LockWait::Skip,
             _ => LockWait::Block,
         };
-        Self { exclusive: self.exclusive || other.exclusive, wait }
+        Self { strength: self.strength.max(other.strength), wait }
     }
 }
