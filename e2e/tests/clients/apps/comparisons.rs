@@ -64,6 +64,12 @@ async fn ddl_races() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "takes minutes: cargo xtask soak apps"]
+async fn row_locks() -> Result<()> {
+    compare("row_locks", 2000).await
+}
+
+#[tokio::test]
 #[ignore = "takes many minutes: cargo xtask soak apps"]
 async fn alter_under_load() -> Result<()> {
     compare("alter_under_load", 1_000_000).await
