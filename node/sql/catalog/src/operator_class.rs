@@ -21,6 +21,8 @@ pub const ALL: &[(u32, &str, u32)] = &[
     (3124, "int8_ops", 20),
     (10_022, "interval_ops", 1186),
     (10_088, "jsonb_ops", 3802),
+    (10_024, "macaddr_ops", 829),
+    (10_026, "macaddr8_ops", 774),
     (10_028, "name_ops", 19),
     (3125, "numeric_ops", 1700),
     (1981, "oid_ops", 26),

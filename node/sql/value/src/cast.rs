@@ -3,7 +3,7 @@
 use crate::datum::civil::{Civil, DAY, PG_EPOCH_DAYS, SECOND};
 use crate::datum::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
 use crate::datum::{
-    Datum, Decimal, FormatSettings, Interval, Json, bits, char_byte, datetime, json,
+    Datum, Decimal, FormatSettings, Interval, Json, bits, char_byte, datetime, json, macaddr,
 };
 use crate::error::{Result, SqlError, SqlState};
 use crate::semantics::Semantics;
@@ -57,6 +57,7 @@ pub fn cast_context(from: SqlType, to: SqlType) -> Option<CastContext> {
         (T::Time, T::Interval) => Implicit,
         (T::Interval, T::Time) => Assignment,
         (T::Time, T::TimeTz) | (T::Cidr, T::Inet) => Implicit,
+        (T::MacAddr, T::MacAddr8) | (T::MacAddr8, T::MacAddr) => Implicit,
         (T::Bit, T::Varbit) | (T::Varbit, T::Bit) => Implicit,
         (T::TimestampTz, T::TimeTz) | (T::TimeTz, T::Time) | (T::Inet, T::Cidr) => Assignment,
         (T::Json, T::Jsonb) | (T::Jsonb, T::Json) => Assignment,
@@ -268,6 +269,7 @@ fn cast_uncommon(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings
     Ok(match (value, to) {
         (Datum::JsonText(text), T::Jsonb) => Datum::json(json::parse(text)?),
         (Datum::Json(_), T::Json) => Datum::JsonText(value.to_text(from, fmt).into()),
+        (Datum::Bytes(address), T::MacAddr | T::MacAddr8) => macaddr::cast(address, to)?,
         (Datum::Inet(address), T::Cidr) => Datum::Inet(address.network()),
         (Datum::Inet(_), T::Inet) | (Datum::Bits(_), T::Bit | T::Varbit) => value.clone(),
         (Datum::Inet(address), T::Text | T::Varchar | T::Bpchar) => {

@@ -88,6 +88,10 @@ pub enum SqlType {
     Inet,
     /// `cidr`.
     Cidr,
+    /// `macaddr`. Its values are held as bytes.
+    MacAddr,
+    /// `macaddr8`, which is like `macaddr` with 8 bytes.
+    MacAddr8,
     /// `bit(n)`.
     Bit,
     /// `varbit`.
@@ -260,6 +264,8 @@ type_table! {
     (Cidr, 650, 651, -1, "cidr", "CIDR", Network, "cidr");
     (Bit, 1560, 1561, -1, "bit", "BIT", BitString, "bit");
     (Varbit, 1562, 1563, -1, "varbit", "VARBIT", BitString, "bit varying");
+    (MacAddr, 829, 1040, 6, "macaddr", "MACADDR", User, "macaddr");
+    (MacAddr8, 774, 775, 8, "macaddr8", "MACADDR8", User, "macaddr8");
 }
 
 impl SqlType {
@@ -318,6 +324,8 @@ impl SqlType {
             "jsonpath" => Self::JsonPath,
             "inet" => Self::Inet,
             "cidr" => Self::Cidr,
+            "macaddr" => Self::MacAddr,
+            "macaddr8" => Self::MacAddr8,
             "bit" => Self::Bit,
             "varbit" | "bit varying" => Self::Varbit,
             "oid" => Self::Oid,
@@ -355,6 +363,13 @@ impl SqlType {
     pub fn is_new_in_0_2(self) -> bool {
         use SqlType::{Bit, Cidr, Inet, Json, JsonPath, TimeTz, Varbit};
         matches!(self.element(), TimeTz | Json | JsonPath | Inet | Cidr | Bit | Varbit)
+            || self.element().is_mac_address()
+    }
+
+    /// Whether values are MAC addresses.
+    #[must_use]
+    pub fn is_mac_address(self) -> bool {
+        matches!(self, Self::MacAddr | Self::MacAddr8)
     }
 
     /// Whether values can be compared, sorted and grouped.

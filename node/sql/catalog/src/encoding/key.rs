@@ -184,7 +184,9 @@ pub(super) fn decode_key_datum(input: &mut &[u8], ty: SqlType, descending: bool)
             let text = String::from_utf8(decode_bytes(input, descending)?).map_err(corrupt)?;
             Datum::text(text)
         }
-        SqlType::Bytea => Datum::Bytes(decode_bytes(input, descending)?.into()),
+        SqlType::Bytea | SqlType::MacAddr | SqlType::MacAddr8 => {
+            Datum::Bytes(decode_bytes(input, descending)?.into())
+        }
         SqlType::Enum(ty) => Datum::Enum(ty.oid(), decode_bytes(input, descending)?.into()),
         SqlType::Uuid => Datum::Uuid(
             decode_bytes(input, descending)?

@@ -66,7 +66,7 @@ fn has_type(value: &Datum, ty: SqlType) -> bool {
         | (Datum::Float(_), T::Float4 | T::Float8)
         | (Datum::Decimal(_), T::Numeric)
         | (Datum::Text(_), T::Text | T::Varchar | T::Bpchar | T::Name | T::QChar)
-        | (Datum::Bytes(_), T::Bytea)
+        | (Datum::Bytes(_), T::Bytea | T::MacAddr | T::MacAddr8)
         | (Datum::Date(_), T::Date)
         | (Datum::Time(_), T::Time)
         | (Datum::Timestamp(_), T::Timestamp)

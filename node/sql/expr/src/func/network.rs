@@ -1,12 +1,14 @@
-//! The functions and operators of `inet` and `cidr`.
+//! The functions and operators of `inet`, `cidr` and the MAC addresses.
 
 use crdb_value::{Datum, Inet, Result, SqlError, SqlState, SqlType as S};
 
 use super::builtin::t::{INET, INT4, INT8};
-use super::builtin::{Arg, Builtin, int_at, invalid, text};
+use super::builtin::{Arg, Builtin, bytes, bytes_at, int_at, invalid, text};
 use crate::EvalCtx;
 
 const CIDR: Arg = Arg::T(S::Cidr);
+const MAC: Arg = Arg::T(S::MacAddr);
+const MAC8: Arg = Arg::T(S::MacAddr8);
 
 fn inet_at(args: &[Datum], at: usize) -> Result<Inet> {
     match args.get(at) {
@@ -94,7 +96,26 @@ fn abbreviated(network: Inet) -> String {
     }
 }
 
+/// Maps each byte of a MAC address, given its position.
+fn mapped_mac(args: &[Datum], f: impl Fn(usize, u8) -> u8) -> Result<Datum> {
+    bytes(Vec::from_iter(bytes_at(args, 0).iter().enumerate().map(|(at, it)| f(at, *it))))
+}
+
+fn combined_macs(args: &[Datum], f: fn(u8, u8) -> u8) -> Result<Datum> {
+    mapped_mac(args, |at, it| f(it, bytes_at(args, 1).get(at).copied().unwrap_or(0)))
+}
+
+/// Keeps the three bytes of a MAC address that name its manufacturer.
+fn manufacturer(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    mapped_mac(args, |at, it| if at < 3 { it } else { 0 })
+}
+
 pub(super) const TABLE: &[Builtin] = &[
+    Builtin::added("trunc", &[MAC], S::MacAddr, manufacturer),
+    Builtin::added("trunc", &[MAC8], S::MacAddr8, manufacturer),
+    Builtin::added("macaddr8_set7bit", &[MAC8], S::MacAddr8, |_, a| {
+        mapped_mac(a, |at, it| if at == 0 { it | 2 } else { it })
+    }),
     Builtin::added("abbrev", &[INET], S::Text, |_, a| text(inet_at(a, 0)?.text(S::Inet))),
     Builtin::added("abbrev", &[CIDR], S::Text, |_, a| text(abbreviated(inet_at(a, 0)?))),
     Builtin::added("host", &[INET], S::Text, |_, a| text(inet_at(a, 0)?.host().text(S::Inet))),
@@ -144,4 +165,10 @@ pub(super) const OPERATORS: &[Builtin] = &[
         plus(inet_at(a, 0)?, -i128::from(int_at(a, 1)))
     }),
     Builtin::added("-", &[INET; 2], S::Int8, difference),
+    Builtin::added("~", &[MAC], S::MacAddr, |_, a| mapped_mac(a, |_, it| !it)),
+    Builtin::added("&", &[MAC; 2], S::MacAddr, |_, a| combined_macs(a, |a, b| a & b)),
+    Builtin::added("|", &[MAC; 2], S::MacAddr, |_, a| combined_macs(a, |a, b| a | b)),
+    Builtin::added("~", &[MAC8], S::MacAddr8, |_, a| mapped_mac(a, |_, it| !it)),
+    Builtin::added("&", &[MAC8; 2], S::MacAddr8, |_, a| combined_macs(a, |a, b| a & b)),
+    Builtin::added("|", &[MAC8; 2], S::MacAddr8, |_, a| combined_macs(a, |a, b| a | b)),
 ];

@@ -11,7 +11,7 @@ use crdb_value::{
 use super::raw::{Raw, Typed};
 
 /// The types of PostgreSQL that are not implemented.
-const MISSING_TYPES: &str = "box box2d circle daterange geography geometry int4range int8range line lseg macaddr macaddr8 \
+const MISSING_TYPES: &str = "box box2d circle daterange geography geometry int4range int8range line lseg \
      money numrange path pg_lsn point polygon regconfig regrole tid tsquery tsrange tstzrange \
      tsvector xid xid8 xml";
 

@@ -169,6 +169,8 @@ impl Datum {
             | SqlType::TimeTz
             | SqlType::Inet
             | SqlType::Cidr
+            | SqlType::MacAddr
+            | SqlType::MacAddr8
             | SqlType::Bit
             | SqlType::Varbit => decode_uncommon(ty, bytes, settings)?,
             SqlType::Oid
@@ -210,6 +212,7 @@ fn decode_uncommon(ty: SqlType, bytes: &[u8], settings: &FormatSettings) -> Resu
         ) => Inet::from_octets(octets, *prefix)
             .filter(|it| ty == SqlType::Inet || *it == it.network())
             .map(Datum::Inet),
+        (SqlType::MacAddr | SqlType::MacAddr8, _) => super::macaddr::from_bytes(bytes, ty),
         (SqlType::Bit | SqlType::Varbit, _) => {
             bytes.split_first_chunk().and_then(|(length, bytes)| {
                 bits::unpack(bytes, u32::from_be_bytes(*length) as usize).map(Datum::Bits)

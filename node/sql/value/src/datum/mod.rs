@@ -13,6 +13,7 @@ mod finite;
 mod inet;
 pub mod interval;
 pub mod json;
+pub(crate) mod macaddr;
 mod order;
 mod record;
 mod text;

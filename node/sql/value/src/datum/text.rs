@@ -37,6 +37,7 @@ impl Datum {
             }
             Self::Decimal(d) => push_display(out, d),
             Self::Text(s) | Self::JsonText(s) => out.push_str(s),
+            Self::Bytes(b) if ty.is_mac_address() => super::macaddr::push_text(out, b),
             Self::Bytes(b) if settings.escape_bytes => push_escaped(out, b),
             Self::Bytes(b) => {
                 out.push_str("\\x");
@@ -128,6 +129,9 @@ impl Datum {
                 Self::text(settings.jsonpath_input.ok_or_else(missing)?(text)?)
             }
             SqlType::Inet | SqlType::Cidr => Self::Inet(Inet::parse(text, ty)?),
+            SqlType::MacAddr | SqlType::MacAddr8 => {
+                super::macaddr::parse(text, ty).ok_or_else(|| invalid(ty, text))?
+            }
             SqlType::Bit | SqlType::Varbit => Self::Bits(bits::parse(text)?),
             SqlType::Oid
             | SqlType::Regclass
