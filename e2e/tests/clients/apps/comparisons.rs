@@ -52,6 +52,12 @@ async fn privileges_in_many_worlds() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL 15: cargo xtask soak apps"]
+async fn functions_operators_and_casts() -> Result<()> {
+    compare("functions", 100).await
+}
+
+#[tokio::test]
 #[ignore = "takes minutes: cargo xtask soak apps"]
 async fn dialect_suites() -> Result<()> {
     compare("dialect_suites", 0).await

@@ -22,7 +22,7 @@ const INTRODUCTION: &str = "\
 A function behaves like PostgreSQL's or CockroachDB's of the same name, apart from the
 [differences in values](sql.md#differences-in-values). Arguments are [cast implicitly](types.md#casts), so an `int8` parameter takes
 any integer. `T` stands for one type throughout a call, `any` for any type, and `...` for any number of the preceding parameter.
-[Limits](limits.md#not-supported) lists what is missing.
+[Function coverage](function-coverage.md) and [limits](limits.md#not-supported) list what is missing.
 ";
 
 /// Functions that the analyzer resolves by their names.
