@@ -32,6 +32,11 @@ pub struct DialectRules {
     pub has_schema_wide_index_names: bool,
     /// Whether the catalogs and `version()` have PostgreSQL's form, and hide what it lacks.
     pub has_postgres_catalogs: bool,
+    /// Whether the catalogs have the further tables and columns of PostgreSQL 15, and EXPLAIN has
+    /// its column.
+    pub has_version_15_catalogs: bool,
+    /// Whether generated names of indexes, constraints and sequences are cut to 63 bytes.
+    pub truncates_generated_names: bool,
     /// Whether statements are parsed by PostgreSQL's precedence and forms of literals.
     pub has_postgres_grammar: bool,
     /// Whether literals, functions and operators have PostgreSQL's types and overloads.
@@ -53,6 +58,8 @@ const COCKROACHDB: DialectRules = DialectRules {
     sorts_null_last: false,
     has_schema_wide_index_names: false,
     has_postgres_catalogs: false,
+    has_version_15_catalogs: false,
+    truncates_generated_names: false,
     has_postgres_grammar: false,
     has_postgres_overloads: false,
     has_postgres_values: false,
@@ -73,6 +80,8 @@ const POSTGRESQL: DialectRules = DialectRules {
 
 const POSTGRESQL_15: DialectRules = DialectRules {
     since: Version::V0_2,
+    has_version_15_catalogs: true,
+    truncates_generated_names: true,
     has_postgres_grammar: true,
     has_postgres_overloads: true,
     has_postgres_values: true,

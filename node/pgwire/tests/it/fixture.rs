@@ -166,6 +166,7 @@ pub(crate) async fn node_with(config: Config, limits: Limits) -> Node {
     assert!(futures::poll!(&mut cleaning).is_pending(), "the cleanup task waits for jobs");
     tasks.spawn(cleaning);
     let sql_config = SqlNodeConfig {
+        connections_max: 100,
         region: None,
         audit_log: crdb_sql::AuditLog::default(),
         node_id: NodeId(1),

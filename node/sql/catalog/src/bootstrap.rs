@@ -32,6 +32,7 @@ pub fn bootstrap() -> Vec<(Key, Bytes)> {
             comments: Default::default(),
             extensions: None,
             regions: None,
+            locale: Default::default(),
             access: DatabaseAccess::default(),
             initial_schema: InitialSchema::Public,
             state: DescState::Public,

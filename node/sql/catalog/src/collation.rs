@@ -3,10 +3,31 @@
 use crdb_sqlfront::ast;
 use crdb_value::system_names::{DEFAULT_COLLATION, PG_CATALOG};
 use crdb_value::{Result, SqlError, SqlState, SqlType};
+use prost::Message;
 
 /// The name and OID of each collation. Descriptors store the OIDs.
 pub const COLLATIONS: [(&str, u32); 4] =
     [("default", DEFAULT_COLLATION), ("C", 950), ("POSIX", 951), ("ucs_basic", 12_340)];
+
+/// The locale of a database that names none: Unicode strings that compare by bytes.
+pub const DEFAULT_LOCALE: &str = "C.UTF-8";
+
+/// The LC_COLLATE and LC_CTYPE of CREATE DATABASE. Every accepted locale compares by bytes.
+/// Written from `Version::V0_2` on.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Locale {
+    #[prost(string, optional, tag = "1")]
+    pub collate: Option<String>,
+    #[prost(string, optional, tag = "2")]
+    pub ctype: Option<String>,
+}
+
+impl Locale {
+    /// Returns `datcollate` and `datctype`.
+    pub fn names(&self) -> [&str; 2] {
+        [&self.collate, &self.ctype].map(|it| it.as_deref().unwrap_or(DEFAULT_LOCALE))
+    }
+}
 
 /// Resolves a collation to its OID.
 pub fn find(name: &ast::ObjectName) -> Result<u32> {

@@ -516,6 +516,7 @@ impl CatalogData {
                     comments: Default::default(),
                     extensions: None,
                     regions: None,
+                    locale: Default::default(),
                     access: Default::default(),
                     initial_schema: Default::default(),
                     state,

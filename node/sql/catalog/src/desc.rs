@@ -8,6 +8,7 @@ use crdb_value::{Result, SqlError, SqlState, TypeSpec};
 use super::Partitioning;
 use super::acl::{Acl, DatabaseAccess};
 use super::alteration::ColumnState;
+use super::collation::Locale;
 use super::comment::DatabaseComments;
 use super::elements::Elements;
 use super::extension::{self, Extension, Extensions};
@@ -48,6 +49,8 @@ pub struct DatabaseDesc {
     pub initial_schema: InitialSchema,
     /// The regions, if it is a multi-region database.
     pub regions: Option<Regions>,
+    /// The locale that CREATE DATABASE named.
+    pub locale: Locale,
     /// The schema change state.
     pub state: DescState,
     /// Catalog version that wrote this descriptor.

@@ -149,6 +149,7 @@ impl IdMap {
             comments: _,
             initial_schema: _,
             regions: _,
+            locale: _,
             state: _,
             modified: _,
             modified_nanos: _,

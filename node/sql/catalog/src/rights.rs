@@ -103,6 +103,7 @@ impl Need {
     pub fn of_virtual_table(schema: &str, name: &str) -> Option<Self> {
         Some(match (schema, name) {
             (PG_CATALOG, "pg_authid") => Self::Admin("read pg_authid"),
+            (PG_CATALOG, "pg_shadow") => Self::Admin("read pg_shadow"),
             (SYSTEM, _) => Self::system(SystemPrivilege::ViewSystemTable),
             (CRDB_INTERNAL, "cluster_settings") => {
                 Self::system(SystemPrivilege::ViewClusterSetting)

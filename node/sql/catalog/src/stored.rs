@@ -10,6 +10,7 @@ use prost::Message;
 use super::Partitioning;
 use super::acl::{Acl, DatabaseAccess};
 use super::alteration::{Alteration, ColumnState};
+use super::collation::Locale;
 use super::comment::DatabaseComments;
 use super::desc::{
     ColumnDesc, DatabaseDesc, DescState, DroppedSpan, IdentityKind, IndexDesc, KeyColumn, TableDesc,
@@ -84,6 +85,9 @@ struct WireDatabase {
     /// Written from `Version::V0_2` on.
     #[prost(message, optional, tag = "8")]
     regions: Option<Regions>,
+    /// Written from `Version::V0_2` on.
+    #[prost(message, optional, tag = "9")]
+    locale: Option<Locale>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -322,6 +326,7 @@ impl Descriptor {
                 comments: db.comments.unwrap_or_default(),
                 extensions: db.extensions,
                 regions: db.regions,
+                locale: db.locale.unwrap_or_default(),
                 initial_schema: InitialSchema::from_stored(db.initial_schema),
                 state,
                 modified: wire.modified,
@@ -379,6 +384,7 @@ impl DatabaseDesc {
                 comments: Some(self.comments.clone()).filter(|it| it.encoded_len() > 0),
                 extensions: self.extensions.clone(),
                 regions: self.regions.clone(),
+                locale: Some(self.locale.clone()).filter(|it| it.encoded_len() > 0),
                 initial_schema: self.initial_schema.stored(),
             }),
             table: None,

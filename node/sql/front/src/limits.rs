@@ -15,4 +15,4 @@ pub(crate) const HEIGHT_MAX: usize = 2 * MAX_DEPTH;
 pub(crate) const LOGICAL_CHAIN_MAX: usize = 10_000;
 
 /// The length to which names are truncated, as in PostgreSQL.
-pub(crate) const NAME_BYTES_MAX: usize = 63;
+pub const NAME_BYTES_MAX: usize = 63;

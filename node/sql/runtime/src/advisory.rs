@@ -14,8 +14,8 @@
 //! 2. A statement that releases a lock, or fails to take one, returns only once the intent is gone.
 //! 3. No transaction of a session commits after one of its locks has expired or was released.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crdb_keys::hlc::Clock;
@@ -23,6 +23,7 @@ use crdb_keys::{Key, Span, Timestamp, encoding as prim, layout};
 use crdb_kv::contention::ADVISORY_LOCKS;
 use crdb_kv::{PendingReleases, ReadOptions, Txn, TxnDeadline, TxnError, TxnOptions};
 use crdb_proto::kv::{Isolation, LockStrength, WaitPolicy, response};
+use crdb_proto::peer::AdvisoryLock;
 use crdb_sql_plan::physical::AdvisoryMode;
 use crdb_value::{Result, SqlError, SqlState};
 use futures::future::{BoxFuture, join_all};
@@ -31,6 +32,9 @@ use parking_lot::Mutex;
 use crate::kv::{Batch, txn_error};
 use crate::node::NodeRuntime;
 use crate::timer::Timer;
+
+/// The most exclusive locks of one transaction that are listed. Their number has no other limit.
+const LISTED_TRANSACTION_LOCKS: usize = 4096;
 
 /// A request for a lock.
 #[derive(Clone)]
@@ -51,8 +55,11 @@ pub struct AdvisoryLocks(Mutex<State>);
 struct State {
     /// The locks with a KV transaction of their own, by key and by whether they are shared.
     held: BTreeMap<(Key, bool), HeldLock>,
-    /// The keys on which the session's transaction may have an exclusive lock.
-    in_transaction: BTreeSet<Key>,
+    /// The keys on which the session's transaction may have an exclusive lock, each with the
+    /// number of savepoints that precede it, or `None` after a rollback to one of those.
+    in_transaction: BTreeMap<Key, Option<usize>>,
+    /// The request that the session waits for.
+    awaited: Weak<LockRequest>,
     /// The number of savepoints of the session's transaction.
     savepoints: usize,
     /// The releases of the KV transactions that have tried to lock during the session's
@@ -73,6 +80,10 @@ impl State {
         let nanos = self.unknown_commit_nanos.saturating_sub(clock.wall_nanos());
         (nanos > 0 && self.held.values().any(HeldLock::is_unused))
             .then(|| timer.sleep(Duration::from_nanos(nanos)))
+    }
+
+    fn add_own_intent(&mut self, key: &Key) {
+        self.in_transaction.entry(key.clone()).or_default().get_or_insert(self.savepoints);
     }
 
     fn remove_if(&mut self, condition: impl Fn(&HeldLock) -> bool) -> Vec<HeldLock> {
@@ -193,6 +204,34 @@ impl AdvisoryLocks {
         own: &mut Txn,
         request: &LockRequest,
     ) -> Result<bool> {
+        let request = Arc::new(request.clone());
+        self.0.lock().awaited = Arc::downgrade(&request);
+        self.acquire(node, own, &request).await
+    }
+
+    /// Lists the locks that the session holds or waits for.
+    pub(crate) fn list(&self) -> Vec<AdvisoryLock> {
+        let state = self.0.lock();
+        let lock = |key: &Key, shared, granted| AdvisoryLock { key: key.clone(), shared, granted };
+        let held = state.held.iter().filter(|(_, it)| !it.is_unused() && !it.txn.is_aborted());
+        let mut locks = Vec::from_iter(held.map(|((key, shared), _)| lock(key, *shared, true)));
+        let own = state.in_transaction.iter().filter(|(_, savepoints)| savepoints.is_some());
+        locks.extend(own.take(LISTED_TRANSACTION_LOCKS).map(|(key, _)| lock(key, false, true)));
+        let awaited = state.awaited.upgrade().filter(|request| {
+            let is_held =
+                |it: &AdvisoryLock| it.key == request.key && it.shared == request.mode.shared;
+            request.waits && !locks.iter().any(is_held)
+        });
+        locks.extend(awaited.map(|it| lock(&it.key, it.mode.shared, false)));
+        locks
+    }
+
+    async fn acquire(
+        &self,
+        node: &NodeRuntime,
+        own: &mut Txn,
+        request: &LockRequest,
+    ) -> Result<bool> {
         let LockRequest { key, mode, .. } = request;
         let (other, in_transaction, releases) = {
             let state = &mut *self.0.lock();
@@ -210,7 +249,7 @@ impl AdvisoryLocks {
             let other =
                 state.held.get(&(key.clone(), !mode.shared)).map(|held| held.intent.clone());
             let releases = state.releases.get_or_insert_default().clone();
-            (other, state.in_transaction.contains(key), releases)
+            (other, state.in_transaction.contains_key(key), releases)
         };
         let span = layout::table_span(ADVISORY_LOCKS);
         if mode.transactional && !mode.shared && !own.options().read_only {
@@ -218,7 +257,7 @@ impl AdvisoryLocks {
             let before = own.savepoint();
             let locked = request.lock_exclusive(own, other.as_ref()).await.map_err(txn_error)?;
             if locked {
-                self.0.lock().in_transaction.insert(key.clone());
+                self.0.lock().add_own_intent(key);
             } else {
                 own.rollback_to(before).await.map_err(txn_error)?;
                 own.unlock_since(before).await;
@@ -300,6 +339,9 @@ impl AdvisoryLocks {
         for held in state.held.values_mut() {
             held.savepoints = held.savepoints.map(|before| before.min(count));
         }
+        for before in state.in_transaction.values_mut().flatten() {
+            *before = count.min(*before);
+        }
     }
 
     /// Gives up the transaction's locks that follow the savepoint at position `at`, and returns
@@ -307,6 +349,9 @@ impl AdvisoryLocks {
     pub fn roll_back_to(&self, at: usize) -> bool {
         let mut state = self.0.lock();
         state.savepoints = at + 1;
+        for savepoints in state.in_transaction.values_mut() {
+            savepoints.take_if(|before| *before > at);
+        }
         let held = state.held.values_mut();
         held.filter_map(|held| held.savepoints.take_if(|before| *before > at)).count() > 0
     }

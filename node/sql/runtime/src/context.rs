@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use crdb_settings::{CLUSTER_VERSION, Version};
+use crdb_settings::{CLUSTER_VERSION, Dialect, Version};
 use crdb_sql_catalog::{CatalogData, Object, Rights, VirtualDesc};
 use crdb_sql_expr::Env;
 use crdb_sql_plan::analyze::{AnalysisContext, Params, SystemSchema};
@@ -198,7 +198,7 @@ fn no_tables<T>() -> Result<T> {
 }
 
 impl SystemSchema for NoTables {
-    fn find(&self, _: &str, _: Option<&str>, _: &str) -> Option<VirtualDesc> {
+    fn find(&self, _: Dialect, _: &str, _: Option<&str>, _: &str) -> Option<VirtualDesc> {
         None
     }
 

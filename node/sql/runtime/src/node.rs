@@ -46,6 +46,8 @@ pub struct SqlNodeConfig {
     pub secret_seed: [u8; 32],
     /// Version of the binary, for `version()`.
     pub build_tag: String,
+    /// The most SQL connections that the node accepts.
+    pub connections_max: usize,
     /// The bytes of memory that all sessions may use together.
     pub memory_bytes: usize,
     /// Returns the bytes that the calling thread has allocated, less those that it has freed.
@@ -70,6 +72,8 @@ pub struct NodeRuntime {
     pub timer: Arc<dyn Timer>,
     pub limits: Limits,
     memory: Arc<NodeMemory>,
+    /// See [`SqlNodeConfig::connections_max`].
+    pub connections_max: usize,
     /// See [`SqlNodeConfig::thread_heap_bytes`].
     pub thread_heap_bytes: fn() -> i64,
     pub temp: Arc<TempSpace>,
@@ -119,6 +123,7 @@ impl NodeRuntime {
         let peers = Arc::<OnceLock<Arc<dyn SqlPeers>>>::default();
         Arc::new(Self {
             node_id: config.node_id,
+            connections_max: config.connections_max,
             neutral_env: Env::detached(Arc::clone(&env)),
             jobs: JobRegistry::new(kv.clone(), Arc::clone(&config.timer), Arc::clone(&env)),
             env,

@@ -10,6 +10,7 @@ use crdb_kv::Txn;
 use crdb_proto::kv::TxnMeta;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_sql_catalog::acl::{CREATE, ObjectKind};
+use crdb_sql_catalog::collation::Locale;
 use crdb_sql_catalog::regions::Regions;
 use crdb_sql_catalog::role::{ADMIN_ROLE, ROOT_ROLE, RoleId};
 use crdb_sql_catalog::{
@@ -96,6 +97,7 @@ impl SchemaChanger {
         &self,
         name: &str,
         if_not_exists: bool,
+        locale: &Locale,
         plan: DatabasePlan<'_>,
     ) -> Result<bool> {
         let (created, version) = self
@@ -120,6 +122,7 @@ impl SchemaChanger {
                     comments: Default::default(),
                     extensions: None,
                     regions,
+                    locale: locale.clone(),
                     access: DatabaseAccess::owned_by(owner),
                     initial_schema: InitialSchema::Public,
                     state: DescState::Public,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crdb_kv::ReadOptions;
 use crdb_proto::kv::WaitPolicy;
 use crdb_settings::Version;
+use crdb_sql_catalog::collation::Locale;
 use crdb_sql_catalog::{Access, Identity, Need, Object, TableDesc, TableName, undefined_index};
 use crdb_sql_plan::analyze::{
     apply_partitioning, index_name, is_index_name, new_name, new_table, table_name, user_table,
@@ -308,8 +309,13 @@ impl Session {
                 .map(|it| SchemaChanger::new_regions((snapshot, &rights), it, &create.regions));
             Ok((owner, regions.transpose()?))
         };
+        let mut locale = Locale { collate: create.collate.clone(), ctype: create.ctype.clone() };
+        // Earlier releases accept a locale and forget it.
+        if locale != Locale::default() && !self.info.node.has_version(Version::V0_2).await? {
+            locale = Locale::default();
+        }
         self.info.effects.mark_published();
-        let created = schema.create_database(name, create.if_not_exists, &plan).await?;
+        let created = schema.create_database(name, create.if_not_exists, &locale, &plan).await?;
         Ok(Vec::from_iter(match &create.owner {
             _ if !created => Some(format!("database \"{name}\" already exists, skipping")),
             Some(owner) if named.is_none() => {

@@ -12,11 +12,13 @@ use super::txn::Modes;
 const DUMP_TOOLS: [&str; 3] = ["pg_dump", "pg_dumpall", "pg_restore"];
 
 impl Session {
-    /// Selects the `postgresql` dialect for a dump tool, unless its connection names a dialect. In
-    /// the other one, a dump would have hidden columns, and a restore would widen integers.
+    /// Selects the `postgresql` dialect for a dump tool, unless its connection names a dialect or
+    /// the default is one of PostgreSQL's. In CockroachDB's, a dump would have hidden columns, and
+    /// a restore would widen integers.
     pub(super) fn choose_dump_dialect(&mut self) -> Result<()> {
         let is_tool = DUMP_TOOLS.contains(&self.info.env.vars.get("application_name")?);
-        if is_tool && !self.client_variables.iter().any(|name| name == "dialect") {
+        let is_named = self.client_variables.iter().any(|name| name == "dialect");
+        if is_tool && !is_named && !self.info.env.dialect.rules().has_postgres_catalogs {
             self.set_variable("dialect", Dialect::PostgreSql.name())?;
         }
         Ok(())

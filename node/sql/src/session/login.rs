@@ -54,6 +54,11 @@ impl Session {
         admitted.inspect_err(|error| self.audit_denial("connection_denied", error))?;
         self.apply_defaults(&snapshot, database)?;
         self.choose_dump_dialect()?;
+        if self.info.env.dialect.rules().has_version_15_catalogs {
+            let [collate, ctype] = database.locale.names();
+            self.info.env.vars.set_fixed("lc_collate", collate.to_owned());
+            self.info.env.vars.set_fixed("lc_ctype", ctype.to_owned());
+        }
         self.info.env.vars.save_as_reset_values();
         Ok(())
     }

@@ -153,6 +153,7 @@ impl Session {
         vars.set_fixed("session_authorization", args.user.clone());
         vars.set_fixed("session_user", args.user.clone());
         vars.set_fixed("crdb_version", version_text(&node.env.build_tag));
+        vars.set_fixed("max_connections", node.connections_max.to_string());
         let catalog = node.catalog().latest();
         let identity = Identity::new(catalog.as_deref(), &args.user, args.authenticated);
         let who = ClientInfo {
@@ -212,6 +213,7 @@ impl Session {
             rights_catalog: None,
             audit: audit_state::SessionAudit::default(),
         };
+        session.registration.set_advisory_locks(&session.info.effects.locks);
         session.apply_variables()?;
         for (name, value) in &args.settings {
             session.set_variable(&name.to_ascii_lowercase(), value)?;

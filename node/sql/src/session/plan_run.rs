@@ -58,6 +58,9 @@ fn explain_result(
         (Some(lines), _) => lines.iter().map(row).collect(),
         (None, ExplainFormat::Text) => explainer.text(&explain.plan).iter().map(row).collect(),
         (None, ExplainFormat::Json) => vec![vec![Datum::json(explainer.json(&explain.plan)?)]],
+        (None, ExplainFormat::JsonText) => {
+            vec![vec![Datum::JsonText(explainer.json(&explain.plan)?.to_string().into())]]
+        }
     };
     Ok(ExecResult { rows, tag: "EXPLAIN".to_owned(), ..ExecResult::default() })
 }

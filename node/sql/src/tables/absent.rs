@@ -5,14 +5,13 @@
 
 use crdb_value::SqlType;
 use crdb_value::SqlType::{
-    Bool, Bytea, Float4, Int2, Int4, Int8, Interval, Name, Oid, QChar, Regproc, Text, TimestampTz,
+    Bool, Bytea, Float8, Int2, Int4, Int8, Interval, Name, Oid, QChar, Regproc, Text, TimestampTz,
 };
 use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
 
 use super::virtual_table::{Rows, VirtualTable};
 
 const CHARS: SqlType = SqlType::Array(&QChar);
-const FLOATS: SqlType = SqlType::Array(&Float4);
 const INT2S: SqlType = SqlType::Array(&Int2);
 const NAMES: SqlType = SqlType::Array(&Name);
 const OIDS: SqlType = SqlType::Array(&Oid);
@@ -144,12 +143,6 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
         oid: Oid, stxrelid: Oid, stxname: Name, stxnamespace: Oid, stxowner: Oid,
         stxstattarget: Int4, stxkeys: INT2S, stxkind: CHARS, stxexprs: Text
     }
-    pg_stats 12111 {
-        schemaname: Name, tablename: Name, attname: Name, inherited: Bool, null_frac: Float4,
-        avg_width: Int4, n_distinct: Float4, most_common_vals: TEXTS, most_common_freqs: FLOATS,
-        histogram_bounds: TEXTS, correlation: Float4, most_common_elems: TEXTS,
-        most_common_elem_freqs: FLOATS, elem_count_histogram: FLOATS
-    }
     // Text search.
     pg_ts_config 3602 { oid: Oid, cfgname: Name, cfgnamespace: Oid, cfgowner: Oid, cfgparser: Oid }
     pg_ts_dict 3600 {
@@ -162,6 +155,54 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     }
     pg_ts_template 3764 {
         oid: Oid, tmplname: Name, tmplnamespace: Oid, tmplinit: Regproc, tmpllexize: Regproc
+    }
+};
+
+/// The tables that exist only with the catalogs of PostgreSQL 15.
+pub(super) const OF_VERSION_15: &[VirtualTable] = absent! {
+    PG_CATALOG:
+    // Large objects, extended statistics and text search.
+    pg_largeobject 2613 { loid: Oid, pageno: Int4, data: Bytea }
+    pg_statistic_ext_data 3429 {
+        stxoid: Oid, stxdinherit: Bool, stxdndistinct: Text, stxddependencies: Text, stxdmcv: Text,
+        stxdexpr: TEXTS
+    }
+    pg_ts_config_map 3603 { mapcfg: Oid, maptokentype: Int4, mapseqno: Int4, mapdict: Oid }
+    // Logical and physical replication.
+    pg_replication_origin 6000 { roident: Oid, roname: Text }
+    pg_replication_origin_status 12230 {
+        local_id: Oid, external_id: Text, remote_lsn: Text, local_lsn: Text
+    }
+    pg_subscription_rel 6102 { srsubid: Oid, srrelid: Oid, srsubstate: QChar, srsublsn: Text }
+    pg_stat_replication_slots 12231 {
+        slot_name: Text, spill_txns: Int8, spill_count: Int8, spill_bytes: Int8, stream_txns: Int8,
+        stream_count: Int8, stream_bytes: Int8, total_txns: Int8, total_bytes: Int8,
+        stats_reset: TimestampTz
+    }
+    pg_stat_subscription 12232 {
+        subid: Oid, subname: Name, pid: Int4, relid: Oid, received_lsn: Text,
+        last_msg_send_time: TimestampTz, last_msg_receipt_time: TimestampTz, latest_end_lsn: Text,
+        latest_end_time: TimestampTz
+    }
+    pg_stat_subscription_stats 12233 {
+        subid: Oid, subname: Name, apply_error_count: Int8, sync_error_count: Int8,
+        stats_reset: TimestampTz
+    }
+    pg_stat_wal_receiver 12234 {
+        pid: Int4, status: Text, receive_start_lsn: Text, receive_start_tli: Int4,
+        written_lsn: Text, flushed_lsn: Text, received_tli: Int4, last_msg_send_time: TimestampTz,
+        last_msg_receipt_time: TimestampTz, latest_end_lsn: Text, latest_end_time: TimestampTz,
+        slot_name: Text, sender_host: Text, sender_port: Int4, conninfo: Text
+    }
+    // User-defined functions, and VACUUM, which does nothing.
+    pg_stat_user_functions 12235 {
+        funcid: Oid, schemaname: Name, funcname: Name, calls: Int8, total_time: Float8,
+        self_time: Float8
+    }
+    pg_stat_progress_vacuum 12236 {
+        pid: Int4, datid: Oid, datname: Name, relid: Oid, phase: Text, heap_blks_total: Int8,
+        heap_blks_scanned: Int8, heap_blks_vacuumed: Int8, index_vacuum_count: Int8,
+        max_dead_tuples: Int8, num_dead_tuples: Int8
     }
 };
 

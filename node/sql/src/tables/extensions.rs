@@ -56,6 +56,36 @@ pub(super) const TABLES: &[VirtualTable] = &[
     ),
 ];
 
+/// The tables that exist only with the catalogs of PostgreSQL 15.
+pub(super) const OF_VERSION_15: &[VirtualTable] = &[table(
+    12_222,
+    "pg_available_extension_versions",
+    &[
+        ("name", S::Name),
+        ("version", S::Text),
+        ("installed", S::Bool),
+        ("superuser", S::Bool),
+        ("trusted", S::Bool),
+        ("relocatable", S::Bool),
+        ("schema", S::Name),
+        ("requires", S::Array(&S::Name)),
+        ("comment", S::Text),
+    ],
+    versions,
+)];
+
+/// Returns the rows of `pg_available_extension_versions`, without what only a control file has.
+fn versions(info: &SessionInfo) -> Result<Vec<Row>> {
+    let rows = AVAILABLE.iter().map(|it| {
+        let mut row =
+            vec![text(it.name), text(it.version), Datum::Bool(is_installed(info, it.name))];
+        row.extend([Datum::Null, Datum::Null, Datum::Bool(it.relocatable)]);
+        row.extend([Datum::Null, Datum::Null, text(it.comment)]);
+        row
+    });
+    Ok(rows.collect())
+}
+
 fn database(info: &SessionInfo) -> Option<&DatabaseDesc> {
     info.env.catalog.as_ref()?.database(&info.env.database).map(|it| &**it)
 }

@@ -6,7 +6,10 @@
 mod absent;
 mod acl;
 mod activity;
+mod added_columns;
+mod advisory_locks;
 pub(crate) mod backups;
+mod column_stats;
 mod conformance;
 mod constraints;
 mod crdb_internal;
@@ -41,12 +44,15 @@ pub(crate) mod settings;
 pub(crate) mod show;
 mod show_create;
 mod statement_stats;
+mod statistics;
 mod system;
+mod time_zones;
 mod types;
 mod views;
 mod virtual_table;
 pub(crate) mod zones;
 
+use crdb_settings::Dialect;
 use crdb_sql_catalog::VirtualDesc;
 use crdb_sql_plan::analyze::{Params, SystemSchema};
 use crdb_sql_plan::physical::Column;
@@ -59,8 +65,14 @@ pub(crate) use names::CatalogNames;
 use crate::node::SqlNode;
 
 impl SystemSchema for SqlNode {
-    fn find(&self, database: &str, schema: Option<&str>, name: &str) -> Option<VirtualDesc> {
-        registry::describe(database, schema, name)
+    fn find(
+        &self,
+        dialect: Dialect,
+        database: &str,
+        schema: Option<&str>,
+        name: &str,
+    ) -> Option<VirtualDesc> {
+        registry::describe(dialect, database, schema, name)
     }
 
     fn show_columns(&self, show: &Show) -> Result<Vec<Column>> {

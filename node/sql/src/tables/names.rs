@@ -39,7 +39,9 @@ impl CatalogNames {
     /// Finds a table, sequence, virtual table or index in one schema.
     fn find(&self, schema: SchemaRef, name: &str) -> Option<u32> {
         match schema {
-            SchemaRef::BuiltIn(schema) => registry::find(Some(schema), name).map(|it| it.oid),
+            SchemaRef::BuiltIn(schema) => {
+                registry::find(self.dialect, Some(schema), name).map(|it| it.oid)
+            }
             SchemaRef::Stored(id) if self.path.is_foreign(&self.catalog, id) => None,
             SchemaRef::Stored(id) => {
                 let oid = self.catalog.relation_id(id, name).and_then(|id| u32::try_from(id).ok());

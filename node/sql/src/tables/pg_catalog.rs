@@ -1,6 +1,6 @@
 //! The `pg_catalog` tables about databases, tables, indexes and settings.
 
-use crdb_sql_catalog::collation::COLLATIONS;
+use crdb_sql_catalog::collation::{COLLATIONS, DEFAULT_LOCALE};
 use crdb_value::system_names::{PG_CATALOG, PG_CATALOG_OID, ROOT_OID};
 use crdb_value::{Datum, Row, SqlType as S};
 
@@ -10,8 +10,6 @@ pub(super) use super::virtual_table::{char1, oid, table};
 use super::{constraints, indexes, relations, schemas};
 
 pub(super) const DEFAULT_TABLESPACE: u32 = 1663;
-/// The locale that describes every database: Unicode strings that compare by bytes.
-const LOCALE: &str = "C.UTF-8";
 
 pub(super) const fn listed(
     oid: u32,
@@ -131,13 +129,17 @@ pub(super) const TABLES: &[VirtualTable] = &[
             Ok(catalog
                 .databases()
                 .map(|d| {
+                    let [collate, ctype] = match info.env.dialect.rules().has_version_15_catalogs {
+                        true => d.locale.names(),
+                        false => [DEFAULT_LOCALE; 2],
+                    };
                     vec![
                         oid(u32::try_from(d.id).unwrap_or(u32::MAX)),
                         text(d.name.as_str()),
                         owner_oid(&d.access.database),
                         int(6),
-                        text(LOCALE),
-                        text(LOCALE),
+                        text(collate),
+                        text(ctype),
                         Datum::Bool(false),
                         Datum::Bool(true),
                         int(-1),

@@ -1,5 +1,6 @@
 //! The list of all virtual tables: finding one by name and computing its rows.
 
+use crdb_settings::Dialect;
 use crdb_sql_catalog::{VirtualDesc, undefined_table};
 use crdb_sql_runtime::context::{FetchedRows, KeyValues, SessionInfo};
 use crdb_value::SqlError;
@@ -7,13 +8,33 @@ use crdb_value::system_names::{PG_CATALOG, PUBLIC, SYSTEM};
 
 use super::virtual_table::{Listing, Rows, VirtualTable, oid};
 use super::{
-    absent, conformance, crdb_internal, dependencies, descriptions, enums, extensions, grants,
-    information_schema, operators, pg_catalog, roles, sequences, server, system, types, views,
+    absent, added_columns, conformance, crdb_internal, dependencies, descriptions, enums,
+    extensions, grants, information_schema, operators, pg_catalog, roles, sequences, server,
+    statistics, system, types, views,
 };
 use crate::node::SqlNode;
 
-/// Lists the virtual tables that every database has.
+/// Lists the virtual tables that every database has in some dialect.
 pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
+    common().chain(of_version_15())
+}
+
+/// Lists the virtual tables that every database has in a dialect.
+pub(crate) fn of(dialect: Dialect) -> impl Iterator<Item = &'static VirtualTable> {
+    common().chain(of_version_15().filter(move |_| dialect.rules().has_version_15_catalogs))
+}
+
+fn of_version_15() -> impl Iterator<Item = &'static VirtualTable> {
+    statistics::TABLES
+        .iter()
+        .chain(roles::OF_VERSION_15)
+        .chain(extensions::OF_VERSION_15)
+        .chain(super::time_zones::TABLES)
+        .chain(absent::OF_VERSION_15)
+}
+
+/// Lists the virtual tables of all dialects.
+fn common() -> impl Iterator<Item = &'static VirtualTable> {
     pg_catalog::TABLES
         .iter()
         .chain(types::TABLES)
@@ -29,6 +50,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
         .chain(descriptions::TABLES)
         .chain(extensions::TABLES)
         .chain(operators::TABLES)
+        .chain(super::column_stats::TABLES)
         .chain(absent::OF_PG_CATALOG)
         .chain(information_schema::TABLES)
         .chain(absent::OF_INFORMATION_SCHEMA)
@@ -42,20 +64,29 @@ fn system_tables() -> impl Iterator<Item = &'static VirtualTable> {
 }
 
 /// Finds a virtual table by name. The default schema is `pg_catalog`.
-pub(crate) fn find(schema: Option<&str>, name: &str) -> Option<&'static VirtualTable> {
+pub(crate) fn find(
+    dialect: Dialect,
+    schema: Option<&str>,
+    name: &str,
+) -> Option<&'static VirtualTable> {
     let schema = schema.unwrap_or(PG_CATALOG);
-    all().find(|t| t.schema == schema && t.name == name)
+    of(dialect).find(|t| t.schema == schema && t.name == name)
 }
 
-pub(super) fn describe(database: &str, schema: Option<&str>, name: &str) -> Option<VirtualDesc> {
+pub(super) fn describe(
+    dialect: Dialect,
+    database: &str,
+    schema: Option<&str>,
+    name: &str,
+) -> Option<VirtualDesc> {
     let in_system = database == SYSTEM && schema.is_none_or(|schema| schema == PUBLIC);
-    let table =
-        find(schema, name).or_else(|| system_tables().find(|it| in_system && it.name == name))?;
+    let table = find(dialect, schema, name)
+        .or_else(|| system_tables().find(|it| in_system && it.name == name))?;
     Some(VirtualDesc {
         database: database.to_owned(),
         schema: table.schema,
         name: table.name,
-        columns: table.columns,
+        columns: added_columns::columns(dialect, table),
         keys: (0..table.columns.len()).filter(|at| table.key(*at).is_some()).collect(),
     })
 }
@@ -77,7 +108,7 @@ pub(super) fn rows<'a>(
             .find(|it| (it.schema, it.name) == (desc.schema, desc.name));
         let table = table.ok_or_else(|| undefined_table(desc.name))?;
         let listing = || match &info.env.catalog {
-            Some(catalog) => Ok(Listing::new(&info, catalog, (table, keys), all())),
+            Some(catalog) => Ok(Listing::new(&info, catalog, (table, keys), of(info.env.dialect))),
             None => Err(SqlError::internal("a catalog table was read without a catalog")),
         };
         let mut rows = match table.rows {
@@ -90,6 +121,10 @@ pub(super) fn rows<'a>(
             Rows::Reported(rows) => rows(node, &info).await,
             Rows::Fetched(rows) => rows(&info).await,
         }?;
+        // A view has the columns of its own dialect, whatever that of its reader.
+        if desc.columns.len() > table.columns.len() {
+            added_columns::extend(&info, table, &mut rows);
+        }
         if desc.has_tableoid() {
             rows.iter_mut().for_each(|row| row.push(oid(table.oid)));
         }

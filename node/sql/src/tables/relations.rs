@@ -10,6 +10,7 @@ use crdb_value::system_names::{INFORMATION_SCHEMA_OID, ROOT_OID, schema_oid};
 use crdb_value::{Datum, Row, SqlType as S, TypeSpec};
 
 use super::acl::{acl_column, owner_oid};
+use super::added_columns;
 use super::indexes::{access_method, key_name, key_type};
 use super::types::alignment;
 use super::virtual_table::{Listing, int, oid, text};
@@ -154,7 +155,9 @@ pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
     }
     for table in &listing.virtuals {
         let namespace = schema_oid(table.schema).unwrap_or(INFORMATION_SCHEMA_OID);
-        let class = Class::new(table.oid, table.name, "v", table.columns.len());
+        let kind = if table.is_base_table(listing.dialect()) { "r" } else { "v" };
+        let columns = added_columns::columns(listing.dialect(), table);
+        let class = Class::new(table.oid, table.name, kind, columns.len());
         rows.push(Class { namespace, ..class }.row(listing));
     }
     rows
@@ -263,7 +266,10 @@ pub(super) fn attributes(listing: &Listing<'_>) -> Vec<Row> {
     }
     let sequences =
         listing.sequences.iter().map(|it| (it.oid(), SEQUENCE_COLUMNS.as_slice(), true));
-    let virtuals = listing.virtuals.iter().map(|it| (it.oid, it.columns, false));
+    let virtuals = listing
+        .virtuals
+        .iter()
+        .map(|it| (it.oid, added_columns::columns(listing.dialect(), it), false));
     for (relation, columns, not_null) in sequences.chain(virtuals) {
         for (at, (name, ty)) in columns.iter().enumerate() {
             let attribute = Attribute { not_null, ..Attribute::new(name, TypeSpec::plain(*ty)) };
@@ -319,5 +325,12 @@ pub(super) fn tables(listing: &Listing<'_>) -> Vec<Row> {
             Datum::Bool(table.has_row_security()),
         ]
     };
-    listing.tables.iter().filter(|it| !it.is_materialized()).map(row).collect()
+    let catalogs = listing.virtuals.iter().filter(|it| it.is_base_table(listing.dialect()));
+    let catalogs = catalogs.map(|it| {
+        let owner = text(listing.catalog.roles.name(Acl::default().owner()));
+        let mut row = vec![text(it.schema), text(it.name), owner, Datum::Null];
+        row.extend([false; 4].map(Datum::Bool));
+        row
+    });
+    listing.tables.iter().filter(|it| !it.is_materialized()).map(row).chain(catalogs).collect()
 }

@@ -32,6 +32,48 @@ const ROLES: &[(&str, S)] = &[
     ("rolconfig", S::Array(&S::Text)),
 ];
 
+/// The columns of `pg_user` and `pg_shadow`.
+const USERS: &[(&str, S)] = &[
+    ("usename", S::Name),
+    ("usesysid", S::Oid),
+    ("usecreatedb", S::Bool),
+    ("usesuper", S::Bool),
+    ("userepl", S::Bool),
+    ("usebypassrls", S::Bool),
+    ("passwd", S::Text),
+    ("valuntil", S::TimestampTz),
+    ("useconfig", S::Array(&S::Text)),
+];
+
+/// The tables that exist only with the catalogs of PostgreSQL 15.
+pub(super) const OF_VERSION_15: &[VirtualTable] = &[
+    table(12_220, "pg_shadow", USERS, |info| {
+        per_role(info, |roles, role| {
+            let verifier = role.verifier.as_deref().map_or(Datum::Null, text);
+            let cells = USERS.iter().zip(user(roles, role));
+            let row =
+                cells.map(|((name, _), it)| if *name == "passwd" { verifier.clone() } else { it });
+            Vec::from_iter(role.can_login.then(|| row.collect::<Row>()))
+        })
+    }),
+    table(
+        12_221,
+        "pg_group",
+        &[("groname", S::Name), ("grosysid", S::Oid), ("grolist", S::Array(&S::Oid))],
+        |info| {
+            per_role(info, |roles, role| {
+                if role.can_login {
+                    return Vec::new();
+                }
+                let members = roles.all().filter(|it| it.member_of.contains_key(&role.id));
+                let members =
+                    Datum::array(S::Oid, members.map(|it| oid(role_oid(it.id))).collect());
+                vec![vec![text(role.name.as_str()), oid(role_oid(role.id)), members]]
+            })
+        },
+    ),
+];
+
 pub(super) const TABLES: &[VirtualTable] = &[
     table(12_001, "pg_roles", ROLES, |info| {
         let mut rows = per_role(info, |roles, role| {
@@ -54,24 +96,9 @@ pub(super) const TABLES: &[VirtualTable] = &[
         rows.extend(database_owner(info).map(|row| [row, vec![Datum::Null]].concat()));
         Ok(rows)
     }),
-    table(
-        12_011,
-        "pg_user",
-        &[
-            ("usename", S::Name),
-            ("usesysid", S::Oid),
-            ("usecreatedb", S::Bool),
-            ("usesuper", S::Bool),
-            ("userepl", S::Bool),
-            ("usebypassrls", S::Bool),
-            ("passwd", S::Text),
-            ("valuntil", S::TimestampTz),
-            ("useconfig", S::Array(&S::Text)),
-        ],
-        |info| {
-            per_role(info, |roles, role| Vec::from_iter(role.can_login.then(|| user(roles, role))))
-        },
-    ),
+    table(12_011, "pg_user", USERS, |info| {
+        per_role(info, |roles, role| Vec::from_iter(role.can_login.then(|| user(roles, role))))
+    }),
     table(
         1261,
         "pg_auth_members",

@@ -85,7 +85,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("fastpath", S::Bool),
             ("waitstart", S::TimestampTz),
         ],
-        rows: Rows::Fetched(|info| row_locks(info).boxed()),
+        rows: Rows::Fetched(|info| all_locks(info).boxed()),
     },
 ];
 
@@ -145,7 +145,16 @@ fn cell(columns: &[(&str, S)], row: &[Datum], name: &str) -> Datum {
     at.and_then(|at| row.get(at)).cloned().unwrap_or_default()
 }
 
-/// Returns the rows of `pg_locks`: the holders and waiters of row locks, with their sessions.
+/// Returns the rows of `pg_locks`.
+async fn all_locks(info: &SessionInfo) -> Result<Vec<Row>> {
+    let mut rows = row_locks(info).await?;
+    if info.env.dialect.rules().has_postgres_locks {
+        rows.extend(super::advisory_locks::rows(info).await);
+    }
+    Ok(rows)
+}
+
+/// Returns the holders and waiters of row locks, with their sessions.
 async fn row_locks(info: &SessionInfo) -> Result<Vec<Row>> {
     let sessions = table_rows(info, Activity::Sessions, false).await;
     let shown = |txn: Datum| txn.to_text(S::Uuid, &info.env.format);

@@ -293,7 +293,7 @@ fn tables(
     };
     let id = database_id(snapshot, database)?;
     if let Some(SchemaRef::BuiltIn(schema)) = schema {
-        let listed = registry::all().filter(|t| t.schema == schema);
+        let listed = registry::of(info.env.dialect).filter(|t| t.schema == schema);
         return Ok(listed
             .map(|t| table_row(schema, t.name, "table", Datum::Null, (None, None)))
             .collect());

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crdb_settings::Dialect;
 use crdb_sql_catalog::{CatalogData, SequenceDesc, TableDesc};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::system_names::{CRDB_INTERNAL, PG_CATALOG};
@@ -9,6 +10,9 @@ use crdb_value::{Datum, Result, Row, SqlType};
 use futures::future::BoxFuture;
 
 use crate::node::SqlNode;
+
+/// The OID from which on PostgreSQL's system views follow its system catalogs.
+const FIRST_VIEW_OID: u32 = 10_000;
 
 /// A table whose rows are computed.
 pub(crate) struct VirtualTable {
@@ -66,6 +70,13 @@ pub(crate) struct Listing<'a> {
 }
 
 impl VirtualTable {
+    /// Whether the catalogs list it as a table rather than a view.
+    pub(super) fn is_base_table(&self, dialect: Dialect) -> bool {
+        dialect.rules().has_version_15_catalogs
+            && self.schema == PG_CATALOG
+            && self.oid < FIRST_VIEW_OID
+    }
+
     /// Returns the meaning of the column at a position, if it is a key.
     pub(super) fn key(&self, column: usize) -> Option<Key> {
         let (Rows::Listed(keys, _) | Rows::ListedAndFetched(keys, _)) = self.rows else {

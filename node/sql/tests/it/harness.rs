@@ -390,6 +390,7 @@ impl Cluster {
                     timer: Arc::clone(&timer) as _,
                     seed: u64::from(id),
                     secret_seed: [0; 32],
+                    connections_max: 100,
                     build_tag: "v0.1.0".to_owned(),
                     memory_bytes: NODE_MEMORY_BYTES,
                     thread_heap_bytes: crate::heap::thread_heap_bytes,

@@ -29,6 +29,7 @@ mod job_rights;
 mod jobs;
 mod late_writes;
 mod limits;
+mod listed_locks;
 mod locking_policies;
 mod lookups;
 mod mutable_expressions;

@@ -20,6 +20,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "alter_keys",
     "alter_types",
     "catalog_elements",
+    "catalogs_15",
     "checks",
     "collations",
     "column_privileges",
@@ -123,7 +124,7 @@ scripts! {
     operators ordering padding partition_keys partition_zones partitions patterns primary_key
     privileges psql records recursion reflection rewrites roles row_changes row_sources sequences sets
     settings
-    comments dump extensions
+    comments dump extensions catalogs_15
     schemas table_sources temporary_tables
     enums views view_dependencies view_privileges materialized_views
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert

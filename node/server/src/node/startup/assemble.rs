@@ -341,6 +341,7 @@ fn sql_layer(
         timer: Arc::new(TokioTimer { admission: Arc::clone(admission) }),
         seed: process.incarnation,
         secret_seed: rand::random(),
+        connections_max: process.files.sql,
         build_tag: process.config.build_tag.clone(),
         memory_bytes: usize::try_from(process.config.sql_memory_bytes).unwrap_or(usize::MAX),
         thread_heap_bytes: crdb_rocks::thread_heap_bytes,

@@ -13,6 +13,7 @@ use crdb_liveness::{LivenessRecord, Membership};
 use crdb_rocks::{RocksEngine, RocksOptions};
 use crdb_server::store_file::{Bootstrap, StoreDir, StoreIdent, StoreMembership};
 use crdb_settings::Version;
+use crdb_sql::catalog::collation::Locale;
 use crdb_sql::catalog::regions::{Region, RegionState, Regions, SuperRegion};
 use crdb_sql::catalog::{DatabaseDesc, DescState};
 use crdb_storage::{Family, Op, WriteBatch, lock, mvcc};
@@ -42,8 +43,18 @@ const FILE_OPTIONS: &[&str] = &[
 ];
 
 pub(crate) fn forms() -> Vec<Form> {
-    [keys(), local_keys(), engine(), records(), regions(), settings(), store_file(), rocksdb()]
-        .concat()
+    [
+        keys(),
+        local_keys(),
+        engine(),
+        records(),
+        regions(),
+        locale(),
+        settings(),
+        store_file(),
+        rocksdb(),
+    ]
+    .concat()
 }
 
 fn keys() -> Vec<Form> {
@@ -143,6 +154,7 @@ fn records() -> Vec<Form> {
         let (id, defaults) = (104, BTreeMap::new());
         let database = DatabaseDesc {
             regions: None,
+            locale: Default::default(),
             id,
             name: "d".into(),
             defaults,
@@ -186,6 +198,13 @@ fn regions() -> Vec<Form> {
         Form::bytes("liveness of a node that may be isolated", record.encode()),
     ];
     forms.map(|it| Form { comment: "Version::V0_2".to_owned(), ..it }).into()
+}
+
+/// The locale of a database.
+fn locale() -> Vec<Form> {
+    let locale = Locale { collate: Some("C".into()), ctype: Some("C.utf8".into()) };
+    let form = Form::bytes("locale of a database", prost::Message::encode_to_vec(&locale));
+    vec![Form { comment: "Version::V0_2".to_owned(), ..form }]
 }
 
 /// A setting is stored under its name, as text of its kind.

@@ -313,4 +313,24 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("pg_partition_ancestors", &[Arg::T(S::Regclass)], S::Regclass, |_, _| {
         Ok(Datum::Null)
     }),
+    // psql calls these for its lists. No function has a SQL body, and UTF8 is the only encoding.
+    Builtin::added("pg_get_function_sqlbody", &[OID], S::Text, |_, _| Ok(Datum::Null)),
+    Builtin::added("pg_char_to_encoding", &[Arg::T(S::Name)], S::Int4, |_, a| {
+        match str_at(a, 0).to_ascii_lowercase().as_str() {
+            "utf8" | "utf-8" | "unicode" => Ok(Datum::Int(6)),
+            other => Err(SqlError::unsupported(format!("the encoding \"{other}\""))),
+        }
+    }),
+    Builtin::added("pg_opclass_is_visible", &[OID], S::Bool, |_, a| {
+        let exists = crdb_sql_catalog::operator_class::ALL.iter().any(|it| it.0 == oid_at(a));
+        Ok(if exists { Datum::Bool(true) } else { Datum::Null })
+    }),
+    // There are no objects of these kinds.
+    Builtin::added("pg_conversion_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Null)),
+    Builtin::added("pg_opfamily_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Null)),
+    Builtin::added("pg_statistics_obj_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Null)),
+    Builtin::added("pg_ts_config_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Null)),
+    Builtin::added("pg_ts_dict_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Null)),
+    Builtin::added("pg_ts_parser_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Null)),
+    Builtin::added("pg_ts_template_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Null)),
 ];

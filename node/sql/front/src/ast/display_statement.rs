@@ -22,6 +22,8 @@ impl Display for Statement {
                 let exists = if create.if_not_exists { "IF NOT EXISTS " } else { "" };
                 write!(f, "CREATE DATABASE {exists}{}", create.name)?;
                 create.owner.iter().try_for_each(|owner| write!(f, " OWNER {owner}"))?;
+                create.collate.iter().try_for_each(|it| write!(f, " LC_COLLATE '{it}'"))?;
+                create.ctype.iter().try_for_each(|it| write!(f, " LC_CTYPE '{it}'"))?;
                 create.regions.fmt(f)
             }
             Statement::Access(statement) => statement.fmt(f),

@@ -228,6 +228,10 @@ pub struct CreateDatabase {
     pub if_not_exists: bool,
     /// `OWNER`.
     pub owner: Option<RoleSpec>,
+    /// `LC_COLLATE`, or else `LOCALE`.
+    pub collate: Option<String>,
+    /// `LC_CTYPE`, or else `LOCALE`.
+    pub ctype: Option<String>,
     /// The regions and their settings.
     pub regions: DatabaseRegions,
 }

@@ -180,6 +180,7 @@ fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let name = cursor.ident()?;
     let with = cursor.eat_word("WITH");
     let (mut options, mut owner, mut regions) = (0, None, DatabaseRegions::default());
+    let (mut collate, mut ctype, mut locale) = (None, None, None);
     loop {
         let pos = cursor.pos();
         let Some(option) = cursor.peek_word() else { break };
@@ -226,9 +227,28 @@ fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
             let feature = format!("CREATE DATABASE with {option} {value}");
             return Err(ParseError::unsupported(feature, pos));
         }
+        let name = match value.as_str() {
+            "default" => None,
+            "POSIX" => Some("C".to_owned()),
+            other => Some(other.to_owned()),
+        };
+        match option.as_str() {
+            "LC_COLLATE" => collate = name,
+            "LC_CTYPE" => ctype = name,
+            "LOCALE" => locale = name,
+            _ => {}
+        }
     }
+    let (collate, ctype) = (collate.or_else(|| locale.clone()), ctype.or(locale));
     if with && options == 0 {
         return cursor.syntax_here();
     }
-    Ok(Statement::CreateDatabase(CreateDatabase { name, if_not_exists, owner, regions }))
+    Ok(Statement::CreateDatabase(CreateDatabase {
+        name,
+        if_not_exists,
+        owner,
+        collate,
+        ctype,
+        regions,
+    }))
 }

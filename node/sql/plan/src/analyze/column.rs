@@ -76,7 +76,7 @@ pub(super) fn attach_sequence(
             return Err(duplicate_relation(&name.last().value));
         }
         Some(name) => name.last().value.clone(),
-        None => generated_name(&table.name, [column.name.as_str()], "seq", is_taken),
+        None => generated_name(info, &table.name, [column.name.as_str()], "seq", is_taken),
     };
     let options = identity.map(|identity| identity.options.clone()).unwrap_or_default();
     let sequence = new_sequence(info, snapshot, (table.schema, &name), column.spec.ty, &options)?;

@@ -65,7 +65,7 @@ pub fn add_constraint(
             let columns = read.iter().filter_map(|at| table.columns.get(*at));
             let only =
                 columns.clone().filter(|_| read.len() == 1).map(|column| column.name.as_str());
-            let name = constraint_name(table, name.as_ref(), only, "check")?;
+            let name = constraint_name(info, table, name.as_ref(), only, "check")?;
             let columns = columns.map(|column| column.id).collect();
             table.elements.checks.push(Check {
                 oid: 0,
@@ -84,6 +84,7 @@ pub fn add_constraint(
 }
 
 fn constraint_name<'a>(
+    info: AnalysisContext<'_>,
     table: &'a TableDesc,
     given: Option<&ast::Ident>,
     parts: impl Iterator<Item = &'a str>,
@@ -93,7 +94,7 @@ fn constraint_name<'a>(
         table.primary.name == name || table.elements.constraint_names().any(|it| it == name)
     };
     match given {
-        None => Ok(generated_name(&table.name, parts, suffix, is_taken)),
+        None => Ok(generated_name(info, &table.name, parts, suffix, is_taken)),
         Some(name) if is_taken(&name.value) => {
             let message = format!(
                 "constraint \"{}\" for relation \"{}\" already exists",
@@ -207,6 +208,7 @@ fn foreign_key(
         ));
     }
     let name = constraint_name(
+        info,
         table,
         def.name.as_ref(),
         def.columns.iter().map(ast::Ident::as_str),

@@ -1,7 +1,7 @@
 //! The state of the session and the node that the analyzer reads.
 
 use crdb_allocator::StoreInfo;
-use crdb_settings::Settings;
+use crdb_settings::{Dialect, Settings};
 use crdb_sql_catalog::VirtualDesc;
 use crdb_sql_catalog::limits::Limits;
 use crdb_sql_expr::Env;
@@ -37,8 +37,14 @@ pub type ListStores = dyn Fn() -> Vec<StoreInfo> + Send + Sync;
 
 /// The names and columns of virtual tables and SHOW.
 pub trait SystemSchema: Send + Sync {
-    /// Finds a virtual table.
-    fn find(&self, database: &str, schema: Option<&str>, name: &str) -> Option<VirtualDesc>;
+    /// Finds a virtual table, with the columns that it has in a dialect.
+    fn find(
+        &self,
+        dialect: Dialect,
+        database: &str,
+        schema: Option<&str>,
+        name: &str,
+    ) -> Option<VirtualDesc>;
 
     /// Returns the columns of a SHOW.
     fn show_columns(&self, show: &Show) -> Result<Vec<Column>>;

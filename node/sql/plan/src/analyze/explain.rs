@@ -10,17 +10,17 @@ use crate::physical::{Column, Explain, ExplainFormat, StatementPlan};
 impl Analyzer<'_> {
     pub(super) fn explain(&mut self, explain: &ast::Explain) -> Result<Output> {
         let has = |option: &str| explain.options.iter().any(|it| it == option);
-        let format = if has("FORMAT JSON") || has("JSON") {
-            ExplainFormat::Json
-        } else {
-            ExplainFormat::Text
+        let rules = self.info.env.dialect.rules();
+        let (format, ty) = match (has("FORMAT JSON") || has("JSON"), rules.has_json_type) {
+            (true, true) => (ExplainFormat::JsonText, SqlType::Json),
+            (true, false) => (ExplainFormat::Json, SqlType::Jsonb),
+            (false, _) => (ExplainFormat::Text, SqlType::Text),
         };
-        if has("REWRITES") && (explain.analyze || format == ExplainFormat::Json) {
+        if has("REWRITES") && (explain.analyze || format != ExplainFormat::Text) {
             return Err(SqlError::unsupported("EXPLAIN (REWRITES) with ANALYZE or FORMAT JSON"));
         }
         self.trace = has("REWRITES").then(Vec::new);
         let (plan, _) = self.statement(&explain.statement)?;
-        let ty = if format == ExplainFormat::Json { SqlType::Jsonb } else { SqlType::Text };
         let mut explained = |plan| Box::new(Explain { plan, format, rewrites: self.trace.take() });
         let plan = match plan {
             // The session puts the named statement in its place.
@@ -34,6 +34,7 @@ impl Analyzer<'_> {
             }
             plan => StatementPlan::ExplainAnalyze(explained(plan)),
         };
-        Ok((plan, Some(vec![Column::new("info", ty)])))
+        let name = if rules.has_version_15_catalogs { "QUERY PLAN" } else { "info" };
+        Ok((plan, Some(vec![Column::new(name, ty)])))
     }
 }

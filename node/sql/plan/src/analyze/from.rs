@@ -143,7 +143,9 @@ impl Analyzer<'_> {
                     self.needs.add_shared(self.run_as, need);
                 }
                 self.needs.add_virtual_table(match (table.schema, table.name) {
-                    (CRDB_INTERNAL, _) | (_, "pg_locks" | "pg_sequences") => {
+                    (CRDB_INTERNAL, _)
+                    | (_, "pg_locks" | "pg_sequences" | "pg_stats")
+                    | (_, "pg_stat_all_tables" | "pg_stat_user_tables") => {
                         VirtualVisibility::ByTables
                     }
                     _ => VirtualVisibility::ByRoles,

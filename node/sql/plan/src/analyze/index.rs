@@ -465,7 +465,7 @@ pub fn add_index(
             });
             let parts = parts.chain(def.stored.iter().map(ast::Ident::as_str));
             let suffix = if def.kind == ast::IndexKind::UniqueConstraint { "key" } else { "idx" };
-            generated_name(&table.name, parts, suffix, is_taken)
+            generated_name(info, &table.name, parts, suffix, is_taken)
         }
     };
     let predicate = def.predicate.as_ref().map(ToString::to_string);

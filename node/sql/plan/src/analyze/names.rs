@@ -6,7 +6,7 @@ use crdb_sql_catalog::{
     CatalogData, Object, Resolved, ResolvedTable, SchemaRef, SearchPath, SequenceDesc, TableDesc,
     TableName, VirtualDesc, denied, undefined_schema, undefined_table,
 };
-use crdb_sqlfront::ast;
+use crdb_sqlfront::{NAME_BYTES_MAX, ast};
 use crdb_value::{Result, Retry, SqlError, SqlState};
 
 use super::context::AnalysisContext;
@@ -166,7 +166,7 @@ pub(super) fn lookup_except<'a>(
     for schema in path.candidates(snapshot, (database, written)) {
         let schema_name = schema.name(snapshot);
         // The database `system` also has virtual tables in `public`.
-        if let Some(table) = info.tables.find(database, Some(schema_name), object)
+        if let Some(table) = info.tables.find(info.env.dialect, database, Some(schema_name), object)
             && has_database
         {
             return Ok(NamedRelation::Virtual(table));
@@ -233,14 +233,44 @@ pub fn user_relation<'a>(
 
 /// Returns the name `<table>_<parts>_<suffix>`, with a number appended if that name `is_taken`.
 pub(super) fn generated_name<'a>(
+    info: AnalysisContext<'_>,
     table: &'a str,
     parts: impl IntoIterator<Item = &'a str>,
     suffix: &'a str,
     is_taken: impl Fn(&str) -> bool,
 ) -> String {
-    let base = [table].into_iter().chain(parts).chain([suffix]).collect::<Vec<_>>().join("_");
-    let numbered = (1..).map(|number| format!("{base}{number}"));
-    [base.clone()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+    let truncates = info.env.dialect.rules().truncates_generated_names;
+    let mut columns: Vec<String> = Vec::new();
+    for part in parts {
+        // PostgreSQL numbers the columns of an index that have the same name.
+        let name = numbered(part).find(|it| !truncates || !columns.contains(it));
+        columns.extend(name);
+    }
+    let columns = columns.join("_");
+    let mut names = numbered(suffix).map(|suffix| {
+        let (table, columns) = match truncates {
+            true => truncated(table, &columns, suffix.len()),
+            false => (table, columns.as_str()),
+        };
+        let separator = if columns.is_empty() { "" } else { "_" };
+        format!("{table}{separator}{columns}_{suffix}")
+    });
+    names.find(|name| !is_taken(name)).unwrap_or_default()
+}
+
+/// Lists `name`, `name1`, `name2` and so on.
+fn numbered(name: &str) -> impl Iterator<Item = String> {
+    std::iter::once(name.to_owned()).chain((1_u32..).map(move |number| format!("{name}{number}")))
+}
+
+/// Cuts the two parts of a generated name so that it fits with its separators and its suffix. The
+/// longer part is cut first, and the table gets an odd byte.
+fn truncated<'a>(table: &'a str, columns: &'a str, suffix_bytes: usize) -> (&'a str, &'a str) {
+    let separators = 1 + usize::from(!columns.is_empty());
+    let room = NAME_BYTES_MAX.saturating_sub(suffix_bytes + separators);
+    let column_bytes = columns.len().min(room.saturating_sub(table.len()).max(room / 2));
+    let cut = |text: &'a str, bytes| text.get(..text.floor_char_boundary(bytes)).unwrap_or(text);
+    (cut(table, room - column_bytes), cut(columns, column_bytes))
 }
 
 /// Resolves a column to its id. `role` completes the error, as in `column "a" <role>does not

@@ -327,6 +327,6 @@ pub(super) fn primary_key_name(
     match given {
         Some(name) if is_taken(name) => Err(duplicate_relation(name)),
         Some(name) => Ok(name.to_owned()),
-        None => Ok(generated_name(&table.name, [], "pkey", is_taken)),
+        None => Ok(generated_name(info, &table.name, [], "pkey", is_taken)),
     }
 }

@@ -34,6 +34,8 @@ pub struct Explain {
 pub enum ExplainFormat {
     Text,
     Json,
+    /// The same as a value of the type `json`.
+    JsonText,
 }
 
 /// A statement that must not see its own writes, such as one with writes in WITH.

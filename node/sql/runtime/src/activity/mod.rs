@@ -38,6 +38,7 @@ pub use flag::{CancelFlag, WriteFlag};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
+use crate::advisory::AdvisoryLocks;
 use crate::memory::{NodeMemory, SessionMemory};
 
 /// The interface to the SQL layers of the other nodes.
@@ -154,6 +155,7 @@ struct State {
     txn: Option<TxnState>,
     txns_executed: u64,
     awaited: Weak<AwaitedChanges>,
+    advisory_locks: Weak<AdvisoryLocks>,
 }
 
 /// A transaction, and the tables for whose online schema changes it waits.
@@ -399,6 +401,11 @@ impl SessionGuard {
         Arc::clone(&self.entry.memory)
     }
 
+    /// Lists the session's advisory locks with it.
+    pub fn set_advisory_locks(&self, locks: &Arc<AdvisoryLocks>) {
+        self.entry.state.lock().advisory_locks = Arc::downgrade(locks);
+    }
+
     /// Updates the listed application name and database.
     pub fn set_names(&self, application: &str, database: &str) {
         let mut state = self.entry.state.lock();
@@ -579,6 +586,7 @@ impl Entry {
             memory_bytes_most: bytes(most_held),
             awaited_tables: awaited.as_ref().map(|it| it.tables.clone()).unwrap_or_default(),
             waiting_txn: awaited.map(|it| it.txn.clone()),
+            advisory_locks: state.advisory_locks.upgrade().map(|it| it.list()).unwrap_or_default(),
         }
     }
 }

@@ -180,7 +180,7 @@ impl SchemaChanger {
             }
             Ok((rights.role()?, None))
         };
-        let created = self.create_database(name, true, &creator).await?;
+        let created = self.create_database(name, true, &Default::default(), &creator).await?;
         let event = AuditEvent::new("apply_database", actor.clone())
             .with("DatabaseName", name)
             .with("Owner", owner);

@@ -223,7 +223,7 @@ impl Drafter<'_> {
         let is_taken = |name: &str| is_name_taken(self.info, self.catalog, target, name);
         let names = old.iter().map(|(column, _)| column.name.as_str());
         let index = SecondaryIndex {
-            name: generated_name(&target.name, names, "key", is_taken),
+            name: generated_name(self.info, &target.name, names, "key", is_taken),
             unique: true,
             is_constraint: true,
             key: old.iter().map(part).collect(),
@@ -279,7 +279,7 @@ impl Drafter<'_> {
             return;
         }
         let is_taken = |name: &str| target.elements.names().any(|it| it == name);
-        let name = generated_name(&target.name, [], "pkey", is_taken);
+        let name = generated_name(self.info, &target.name, [], "pkey", is_taken);
         let mut row_id = row_id_column(target.next_column_id(), &target.columns);
         if self.draft.interim_columns.iter().any(|it| it.name == row_id.name) {
             let all = [target.columns.as_slice(), &self.draft.interim_columns].concat();

@@ -38,7 +38,9 @@ pub use output::offset_text;
 pub(crate) use output::{format_date, format_time, format_timestamp};
 pub use range::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY, check_timestamp};
 pub use unit::{Unit, unit};
-pub use zone::{fixed_zone, local_to_utc, offset_seconds, zone_abbreviation};
+pub use zone::{
+    fixed_zone, is_daylight_saving, local_to_utc, named_zones, offset_seconds, zone_abbreviation,
+};
 pub use zone_input::{
     ZoneSyntax, is_zone_abbreviation, parse_zone, parse_zone_or_abbreviation, parse_zone_strict,
 };

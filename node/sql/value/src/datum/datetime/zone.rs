@@ -56,6 +56,18 @@ pub fn zone_abbreviation(zone: &TimeZone, utc_micros: i64) -> String {
     zone.to_offset_info(instant(utc_micros.div_euclid(SECOND))).abbreviation().to_owned()
 }
 
+/// Lists the zones of the time zone database with their names.
+pub fn named_zones() -> impl Iterator<Item = (String, TimeZone)> {
+    let database = jiff::tz::db();
+    let names = database.available().map(|name| name.as_str().to_owned());
+    names.filter_map(move |name| database.get(&name).ok().map(|zone| (name, zone)))
+}
+
+/// Whether a zone has daylight saving time at an instant.
+pub fn is_daylight_saving(zone: &TimeZone, utc_micros: i64) -> bool {
+    zone.to_offset_info(instant(utc_micros.div_euclid(SECOND))).dst().is_dst()
+}
+
 /// Converts a local time in a zone to UTC. As in PostgreSQL, a time that a clock change repeats
 /// takes the offset after the change, and a skipped time takes the offset before it.
 pub fn local_to_utc(zone: &TimeZone, local_micros: i64) -> i64 {

@@ -10,6 +10,8 @@ use crdb_value::{Interval, Result, SqlError, SqlState};
 
 use crate::func::POSTGRES_VERSION;
 
+mod description;
+
 /// The type of a variable's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum VarKind {
@@ -98,6 +100,7 @@ const VARIABLES: &[Variable] = &[
     reported("is_superuser", "is_superuser", "on", VarKind::Fixed),
     var("jit", "off", ON_OFF),
     var("lock_timeout", "0", VarKind::Duration),
+    var("max_connections", "", VarKind::Fixed),
     var("max_identifier_length", "128", VarKind::Fixed),
     var("max_index_keys", "32", VarKind::Fixed),
     var("null_ordered_last", "off", VarKind::OneOf(&["off"])),
@@ -447,10 +450,22 @@ impl Vars {
 
     fn store(&mut self, variable: &Variable, value: String) -> Option<(String, String)> {
         self.locals.remove(variable.name);
+        if variable.name == "dialect" {
+            return self.store_dialect(value);
+        }
         let before = self.values.insert(variable.name, value.clone());
         let reported = variable.reported?;
         (before.as_deref().unwrap_or(variable.default) != value)
             .then(|| (reported.to_owned(), value))
+    }
+
+    /// Changes the dialect, and returns the `server_version` if that changes with it.
+    fn store_dialect(&mut self, name: String) -> Option<(String, String)> {
+        let version = |vars: &Self| vars.get("server_version").ok().map(str::to_owned);
+        let before = version(self);
+        self.values.insert("dialect", name);
+        let after = version(self).filter(|it| Some(it) != before.as_ref())?;
+        Some(("server_version".to_owned(), after))
     }
 
     /// Returns the reported variables whose values differ from `before`.
