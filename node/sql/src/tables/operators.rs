@@ -2,7 +2,7 @@
 //! they name no functions.
 
 use crdb_settings::Dialect;
-use crdb_sql_expr::func::{Arg, Ret, op, operators, procs};
+use crdb_sql_expr::func::{Arg, op, operators, procs};
 use crdb_sql_expr::semantics_of;
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::cast::CastContext;
@@ -90,12 +90,7 @@ fn operators(info: &SessionInfo) -> Result<Vec<Row>> {
 }
 
 fn declared_operator(operator: &operators::Operator, dialect: Dialect) -> Row {
-    let result = match operator.ret {
-        Ret::T(ty) => Arg::T(ty),
-        Ret::Integer => Arg::Integer,
-        Ret::Elem => Arg::Elem,
-        Ret::Arr => Arg::Arr,
-    };
+    let result = Arg::from(operator.ret);
     let [result, right, left] =
         [Some(&result), operator.params.last(), operator.params.iter().rev().nth(1)]
             .map(|it| it.map_or(0, |arg| procs::parameter_oid(*arg, dialect)));

@@ -1,18 +1,18 @@
 //! Generates `docs/reference/functions.md`, and fails if the file differs. `UPDATE_EXPECT=1`
 //! rewrites it.
 //!
-//! The scalar functions come from the registry, through `pg_proc`. The analyzer resolves the others
+//! Most functions and the aggregates come from their registries. The analyzer resolves the others
 //! in code, so their signatures are written here, and checked against the names in that code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use crdb_settings::Dialect;
 use crdb_sql::SqlType;
-
-use crate::harness::{Cluster, block_on, rows};
+use crdb_sql_expr::func::{Arg, agg, procs};
 
 /// The functions with lower OIDs are the I/O functions of types, which cannot be called.
-const FIRST_CALLABLE_OID: u32 = 16_000;
+const FIRST_CALLABLE_OID: u32 = 15_400;
 
 const INTRODUCTION: &str = "\
 # Functions
@@ -25,6 +25,14 @@ any integer. `T` stands for one type throughout a call, `any` for any type, and 
 [Function coverage](function-coverage.md) and [limits](limits.md#not-supported) list what is missing.
 ";
 
+const AGGREGATES_NOTE: &str = "\
+`count` also takes `*`. The first parameter of `mode` and the percentiles is the value in `WITHIN GROUP (ORDER BY ...)`. With that clause,
+`rank`, `dense_rank`, `percent_rank` and `cume_dist` are aggregates too.";
+const FUNCTIONS_NOTE: &str = "\
+These are the overloads of `postgresql15`. A stable function may change its result between statements, and a volatile one between rows.";
+const RELEASED_NOTE: &str = "\
+`cockroachdb` and `postgresql` prefer these overloads. In both, `json` is a name of `jsonb`.";
+
 /// Functions that the analyzer resolves by their names.
 struct Section {
     title: &'static str,
@@ -33,23 +41,6 @@ struct Section {
     /// The names, the parameters and the result.
     rows: &'static [(&'static str, &'static str, &'static str)],
 }
-
-const AGGREGATES: Section = Section {
-    title: "Aggregates",
-    sources: &[("expr/src/func/agg.rs", "kind_of")],
-    rows: &[
-        ("count", "* | any", "int8"),
-        ("sum", "number | interval", "int8 for int2 and int4, numeric for int8, else the same"),
-        ("avg", "number | interval", "numeric, float8 or interval"),
-        ("min max", "T", "T"),
-        ("bool_and bool_or every", "bool", "bool"),
-        ("bit_and bit_or", "integer", "the same"),
-        ("string_agg", "text, text", "text"),
-        ("array_agg", "T", "T[]"),
-        ("json_agg jsonb_agg", "any", "jsonb"),
-        ("stddev stddev_pop stddev_samp variance var_pop var_samp", "number", "numeric or float8"),
-    ],
-};
 
 const WINDOW_FUNCTIONS: Section = Section {
     title: "Window functions",
@@ -65,22 +56,14 @@ const WINDOW_FUNCTIONS: Section = Section {
 };
 
 const SET_FUNCTIONS: Section = Section {
-    title: "Set-returning functions",
-    sources: &[("plan/src/analyze/srf.rs", "srf_kind"), ("plan/src/analyze/srf.rs", "columns")],
+    title: "Series and other sets",
+    sources: &[("plan/src/analyze/srf.rs", "call_named"), ("plan/src/analyze/srf.rs", "columns")],
     rows: &[
-        ("generate_series", "int8, int8 [, int8]", "int8"),
+        ("generate_series", "integer, integer [, integer]", "the same"),
         ("generate_series", "numeric, numeric [, numeric]", "numeric"),
         ("generate_series", "timestamp, timestamp, interval", "timestamp"),
         ("generate_series", "timestamptz, timestamptz, interval", "timestamptz"),
         ("unnest", "array, ...", "one column for each array"),
-        ("generate_subscripts", "T[], int8", "int8"),
-        ("regexp_matches", "text, text [, text]", "text[]"),
-        ("regexp_split_to_table", "text, text [, text]", "text"),
-        ("json_array_elements jsonb_array_elements", "jsonb", "jsonb"),
-        ("json_array_elements_text jsonb_array_elements_text", "jsonb", "text"),
-        ("json_object_keys jsonb_object_keys", "jsonb", "text"),
-        ("json_each jsonb_each", "jsonb", "key text, value jsonb"),
-        ("json_each_text jsonb_each_text", "jsonb", "key text, value text"),
         ("information_schema._pg_expandarray", "T[]", "x T, n int8"),
         ("pg_options_to_table", "text[]", "option_name text, option_value text"),
         ("pg_get_keywords", "", "word text, catcode text, catdesc text"),
@@ -92,6 +75,7 @@ const CONDITIONALS: Section = Section {
     sources: &[("plan/src/analyze/call.rs", "call_function")],
     rows: &[
         ("coalesce ifnull", "T, ...", "T"),
+        ("greatest least", "T, ...", "T"),
         ("nullif", "T, T", "T"),
         ("if", "bool, T, T", "T"),
         ("pg_typeof", "any", "regtype"),
@@ -166,11 +150,11 @@ impl Section {
     }
 }
 
-fn type_name(oid: &str) -> String {
-    match oid.parse().unwrap() {
+fn type_name(oid: u32) -> String {
+    match oid {
         2276 => "any".to_owned(),
-        2277 => "T[]".to_owned(),
-        2283 => "T".to_owned(),
+        2277 | 5078 => "T[]".to_owned(),
+        2283 | 2776 | 5077 => "T".to_owned(),
         oid => match SqlType::from_oid(oid).unwrap() {
             SqlType::Array(element) => format!("{}[]", element.pg_name()),
             scalar => scalar.pg_name().to_owned(),
@@ -178,33 +162,40 @@ fn type_name(oid: &str) -> String {
     }
 }
 
-fn scalar_functions() -> String {
-    let query = format!(
-        "SELECT proname, provolatile, provariadic, prorettype, proargtypes FROM pg_proc \
-         WHERE oid >= {FIRST_CALLABLE_OID} ORDER BY oid"
-    );
-    let procs = block_on(rows(&mut Cluster::new(1).session(0), &query));
-    let mut overloads: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for proc in &procs {
-        let fields: Vec<&str> = proc.split_whitespace().collect();
-        let [name, volatility, variadic, result, parameters @ ..] = fields.as_slice() else {
-            panic!("{proc}")
-        };
-        let mut parameters: Vec<String> = parameters.iter().map(|oid| type_name(oid)).collect();
-        parameters.extend((*variadic != "0").then(|| "...".to_owned()));
-        let note = match *volatility {
+/// The signatures of each function.
+type Overloads = BTreeMap<String, Vec<String>>;
+
+fn functions(dialect: Dialect) -> Overloads {
+    let mut overloads = Overloads::new();
+    for proc in procs::all(dialect).filter(|it| it.oid >= FIRST_CALLABLE_OID) {
+        let mut parameters = Vec::from_iter(proc.args.iter().copied().map(type_name));
+        parameters.extend((proc.variadic != 0).then(|| "...".to_owned()));
+        let note = match proc.volatility {
             "v" => ", volatile",
             "s" => ", stable",
             _ => "",
         };
-        let signature = format!("`({}) → {}`{note}", parameters.join(", "), type_name(result));
-        overloads.entry(name).or_default().push(signature);
+        let (set, result) = (if proc.returns_set { "setof " } else { "" }, type_name(proc.result));
+        let signature = format!("`({}) → {set}{result}`{note}", parameters.join(", "));
+        overloads.entry(proc.name).or_default().push(signature);
     }
-    let mut out = "\n## Scalar functions\n\n\
-                   A stable function may change its result between statements, and a volatile one \
-                   between rows.\n\n| function | overloads |\n|---|---|\n"
-        .to_owned();
-    for (name, signatures) in overloads {
+    overloads
+}
+
+fn aggregates() -> Overloads {
+    let name = |arg: &Arg| type_name(procs::parameter_oid(*arg, Dialect::PostgreSql15));
+    let mut overloads = Overloads::new();
+    for it in agg::all() {
+        let parameters = Vec::from_iter(it.params.iter().map(name)).join(", ");
+        let signature = format!("`({parameters}) → {}`", name(&it.ret.into()));
+        overloads.entry(it.name.to_owned()).or_default().push(signature);
+    }
+    overloads
+}
+
+fn table(title: &str, note: &str, overloads: &Overloads) -> String {
+    let mut out = format!("\n## {title}\n\n{note}\n\n| function | overloads |\n|---|---|\n");
+    for (name, signatures) in overloads.iter().filter(|(_, it)| !it.is_empty()) {
         out.push_str(&format!("| `{name}` | {} |\n", signatures.join("<br>")));
     }
     out
@@ -212,9 +203,19 @@ fn scalar_functions() -> String {
 
 #[test]
 fn the_function_reference_is_current() {
-    let sections = [AGGREGATES, WINDOW_FUNCTIONS, SET_FUNCTIONS, CONDITIONALS, BLOCKING_FUNCTIONS];
-    let sections = sections.map(|section| section.markdown()).concat();
+    let (postgres, mut released) =
+        (functions(Dialect::PostgreSql15), functions(Dialect::CockroachDb));
+    for (name, signatures) in &mut released {
+        signatures.retain(|it| postgres.get(name).is_none_or(|same| !same.contains(it)));
+    }
+    let sections = [WINDOW_FUNCTIONS, SET_FUNCTIONS, CONDITIONALS, BLOCKING_FUNCTIONS];
+    let parts = [
+        INTRODUCTION.to_owned(),
+        table("Aggregates", AGGREGATES_NOTE, &aggregates()),
+        sections.map(|section| section.markdown()).concat(),
+        table("Scalar functions", FUNCTIONS_NOTE, &postgres),
+        table("Overloads of the other dialects", RELEASED_NOTE, &released),
+    ];
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/functions.md");
-    expect_test::expect_file![path]
-        .assert_eq(&[INTRODUCTION, &sections, &scalar_functions()].concat());
+    expect_test::expect_file![path].assert_eq(&parts.concat());
 }

@@ -112,10 +112,7 @@ pub fn put_datum(out: &mut Vec<u8>, value: &Datum) {
         // No column has this type; the tag keeps the function total, and does not decode.
         Datum::Record(_) => out.push(u8::MAX),
         Datum::Bool(v) => out.push(if *v { TRUE } else { FALSE }),
-        Datum::Int(v) => {
-            out.push(INT);
-            put_signed(out, *v);
-        }
+        Datum::Int(v) => put_tagged_integer(out, INT, *v),
         Datum::Float(v) => {
             out.push(FLOAT);
             out.extend(v.to_be_bytes());
@@ -132,22 +129,10 @@ pub fn put_datum(out: &mut Vec<u8>, value: &Datum) {
             out.push(BYTES);
             put_bytes(out, v);
         }
-        Datum::Date(v) => {
-            out.push(DATE);
-            put_signed(out, i64::from(*v));
-        }
-        Datum::Time(v) => {
-            out.push(TIME);
-            put_signed(out, *v);
-        }
-        Datum::Timestamp(v) => {
-            out.push(TIMESTAMP);
-            put_signed(out, *v);
-        }
-        Datum::TimestampTz(v) => {
-            out.push(TIMESTAMPTZ);
-            put_signed(out, *v);
-        }
+        Datum::Date(v) => put_tagged_integer(out, DATE, i64::from(*v)),
+        Datum::Time(v) => put_tagged_integer(out, TIME, *v),
+        Datum::Timestamp(v) => put_tagged_integer(out, TIMESTAMP, *v),
+        Datum::TimestampTz(v) => put_tagged_integer(out, TIMESTAMPTZ, *v),
         Datum::Interval(v) => {
             out.push(INTERVAL);
             put_signed(out, i64::from(v.months));
@@ -190,6 +175,11 @@ pub fn put_datum(out: &mut Vec<u8>, value: &Datum) {
             out.extend(bits::pack(v));
         }
     }
+}
+
+fn put_tagged_integer(out: &mut Vec<u8>, tag: u8, value: i64) {
+    out.push(tag);
+    put_signed(out, value);
 }
 
 fn put_array(out: &mut Vec<u8>, array: &ArrayValue) {

@@ -42,6 +42,17 @@ pub enum Ret {
     Arr,
 }
 
+impl From<Ret> for Arg {
+    fn from(ret: Ret) -> Self {
+        match ret {
+            Ret::T(ty) => Self::T(ty),
+            Ret::Integer => Self::Integer,
+            Ret::Elem => Self::Elem,
+            Ret::Arr => Self::Arr,
+        }
+    }
+}
+
 /// Returns the type of a dialect's integer literals, and of results such as that of `length`.
 pub fn integer_type(dialect: Dialect) -> SqlType {
     if dialect.rules().has_postgres_overloads { SqlType::Int4 } else { SqlType::Int8 }

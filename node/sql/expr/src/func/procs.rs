@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use crdb_settings::Dialect;
 use crdb_value::SqlType;
 
-use super::builtin::{Arg, Builtin, Origin, Ret, integer_type};
+use super::builtin::{Arg, Builtin, Origin, integer_type};
 use super::{
     array, binary_string, bit_string, checks, crypto, dump, encodings, generators, json, math,
     network, printing, privilege, regexp, string, system, time, to_char, trigonometry, unicode,
@@ -212,12 +212,7 @@ fn library_proc(oid: u32, entry: &Builtin, dialect: Dialect) -> Proc {
     Proc {
         oid,
         name: entry.name.to_owned(),
-        result: match entry.ret {
-            Ret::T(ty) => ty.oid(),
-            Ret::Integer => integer_type(dialect).oid(),
-            Ret::Elem => ANY_ELEMENT,
-            Ret::Arr => ANY_ARRAY,
-        },
+        result: parameter_oid(entry.ret.into(), dialect),
         strict: entry.strict,
         returns_set: entry.returns_set,
         volatility: match (entry.volatile, entry.stable) {

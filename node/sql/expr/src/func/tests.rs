@@ -7,12 +7,14 @@ use crdb_keys::NodeId;
 use crdb_keys::hlc::{Clock, ManualClock};
 use crdb_sql_catalog::limits::Limits;
 use crdb_value::cast::{apply_typmod, cast, cast_context};
-use crdb_value::{Datum, Decimal, FormatSettings, Interval, Record, SqlType as S, TypeSpec, json};
+use crdb_value::{
+    Datum, Decimal, FormatSettings, Interval, Record, Semantics, SqlType as S, TypeSpec, json,
+};
 
-use super::builtin::{Arg, Builtin, Ret};
+use super::builtin::{Arg, Builtin};
 use super::procs::BY_NAME;
-use super::{agg, missing, op};
-use crate::{Env, EvalCtx, NodeEnv, RandomState, Vars};
+use super::{agg, missing, op, operators};
+use crate::{Binding, Env, EvalCtx, NodeEnv, RandomState, Vars};
 
 pub(crate) fn env() -> Env {
     let wall = Arc::new(ManualClock::new(1_704_067_200_000_000_000));
@@ -111,6 +113,9 @@ const TEXTS: &[&str] = &[
 /// Returns the edge-case values of a type.
 fn extremes(ty: S) -> Vec<Datum> {
     let text = |all: &[&str]| all.iter().map(|t| Datum::text(*t)).collect();
+    let parsed = |all: &[&str]| {
+        all.iter().map(|it| Datum::decode_text(ty, it, &env().format).unwrap()).collect()
+    };
     match ty {
         S::Bool => vec![Datum::Bool(true), Datum::Bool(false)],
         S::Int2 | S::Int4 | S::Int8 | S::Float4 | S::Float8 | S::Numeric => numbers(ty),
@@ -137,27 +142,36 @@ fn extremes(ty: S) -> Vec<Datum> {
             };
             [S::Void, S::Int8, S::Text, S::Array(&S::Date)].map(of).into()
         }
+        S::TimeTz => parsed(&["00:00+15:59", "24:00-15:59", "12:34:56.789+02"]),
+        S::Json => parsed(&["null", " [] ", "{}", r#"{"a":1,"a":[1e400,"\u0000"]}"#, r#""""#]),
+        S::JsonPath => parsed(&["$", "strict $.a[last]", "$.** ? (@ > $x)", "$[*].double() / 0"]),
+        S::Inet | S::Cidr => parsed(&["0.0.0.0/0", "255.255.255.255", "::/0", "ffff::/16"]),
+        S::MacAddr | S::MacAddr8 => parsed(&["00:00:00:00:00:00", "ff:ff:ff:ff:ff:ff"]),
+        S::Bit | S::Varbit => parsed(&["", "0", "1", "101010101", &"1".repeat(65)]),
         S::Void => vec![Datum::Null],
         S::Array(elem) => {
             let mut items = extremes(*elem);
             items.push(Datum::Null);
             let first = items.first().cloned().into_iter().collect();
-            vec![
-                Datum::array(*elem, Vec::new()),
-                Datum::array(*elem, first),
-                Datum::array(*elem, items),
-            ]
+            let shaped = [
+                "{{1,2},{3,NULL}}",
+                "[2147483646:2147483646]={1}",
+                "[-2147483648:-2147483648]={1}",
+            ];
+            let shaped = shaped.map(|it| Datum::decode_text(ty, it, &env().format).ok());
+            let plain = [Vec::new(), first, items].map(|it| Datum::array(*elem, it));
+            plain.into_iter().chain(shaped.into_iter().flatten()).collect()
         }
     }
 }
 
-/// Returns the types to try for a parameter.
-fn types_of(arg: Arg) -> Vec<S> {
+/// Returns the type of a parameter in a call whose polymorphic type is `elem`.
+fn type_of(arg: Arg, elem: S) -> S {
     match arg {
-        Arg::T(ty) => vec![ty],
-        Arg::Any => S::scalars().to_vec(),
-        Arg::Elem => vec![S::Int8, S::Text, S::Numeric],
-        Arg::Arr => [S::Int8, S::Text, S::Numeric].iter().filter_map(|t| t.array_of()).collect(),
+        Arg::T(ty) => ty,
+        Arg::Integer => S::Int8,
+        Arg::Any | Arg::Elem | Arg::NonArray | Arg::Common => elem,
+        Arg::Arr | Arg::CommonArr => elem.array_of().unwrap_or(elem),
     }
 }
 
@@ -187,25 +201,20 @@ fn show(value: &Datum, ty: S, format: &FormatSettings) {
     assert!(value.is_null() || text.len() < usize::MAX);
 }
 
-fn call(entry: &Builtin, env: &Env) {
-    let ctx = EvalCtx::new(env);
-    let mut args = entry.args.to_vec();
-    if entry.variadic {
-        args.extend(args.last().copied());
-    }
-    let mut choices: Vec<Vec<Datum>> = Vec::new();
-    for arg in args {
-        let mut values: Vec<Datum> = types_of(arg).into_iter().flat_map(extremes).collect();
-        if !entry.strict {
-            values.push(Datum::Null);
-        }
-        choices.push(values);
-    }
-    for args in argument_lists(&choices, 600) {
+fn call(entry: &Builtin, env: &Env, elem: S, semantics: Semantics) {
+    let repeated = entry.args.last().filter(|_| entry.variadic);
+    let args = Vec::from_iter(entry.args.iter().chain(repeated).map(|it| type_of(*it, elem)));
+    let null = (!entry.strict).then_some(Datum::Null);
+    let values = |ty: &S| Vec::from_iter(extremes(*ty).into_iter().chain(null.clone()));
+    let choices = Vec::from_iter(args.iter().map(values));
+    let result = type_of(entry.ret.into(), elem);
+    let binding = Binding { args, result, fields: None, semantics };
+    let ctx = EvalCtx { binding: &binding, ..EvalCtx::new(env) };
+    for args in argument_lists(&choices, 300) {
         if let Ok(value) = (entry.f)(&ctx, &args)
-            && let Ret::T(ty) = entry.ret
+            && !entry.returns_set
         {
-            show(&value, ty, &env.format);
+            show(&value, result, &env.format);
         }
     }
 }
@@ -213,8 +222,16 @@ fn call(entry: &Builtin, env: &Env) {
 #[test]
 fn functions_take_any_value() {
     let env = env();
-    for entry in BY_NAME.values().flatten() {
-        call(entry, &env);
+    for entry in BY_NAME.values().flatten().copied().chain(operators::functions()) {
+        let elements = match entry.args {
+            args if args.contains(&Arg::Any) => S::scalars(),
+            args if args.iter().all(|it| matches!(it, Arg::T(_))) => &[S::Int8],
+            _ => &[S::Int8, S::Text, S::Numeric],
+        };
+        for elem in elements {
+            call(entry, &env, *elem, Semantics::Cockroach);
+            call(entry, &env, *elem, Semantics::Postgres);
+        }
     }
 }
 

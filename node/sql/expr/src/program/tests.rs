@@ -92,6 +92,7 @@ fn no_operation_panics_on_operands_of_the_wrong_type() {
         from,
         to: TypeSpec::plain(to),
         explicit: true,
+        semantics: Semantics::Cockroach,
     }));
     let env = env();
     let eval = EvalCtx::new(&env);

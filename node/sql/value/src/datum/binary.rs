@@ -119,19 +119,7 @@ impl Datum {
             | SqlType::Name
             | SqlType::QChar => Self::text(utf8(bytes)?),
             SqlType::Bytea => Self::Bytes(Arc::from(bytes)),
-            SqlType::Date => match i32::from_be_bytes(fixed(bytes).ok_or_else(bad)?) {
-                i32::MAX => Self::Date(DATE_INFINITY),
-                i32::MIN => Self::Date(DATE_NEG_INFINITY),
-                days => match days.checked_add(PG_EPOCH_DAYS) {
-                    Some(days) if (MIN_DATE..=MAX_DATE).contains(&days) => Self::Date(days),
-                    _ => {
-                        return Err(SqlError::new(
-                            SqlState::DATETIME_OVERFLOW,
-                            "date out of range",
-                        ));
-                    }
-                },
-            },
+            SqlType::Date => Self::Date(decode_date(fixed(bytes).ok_or_else(bad)?)?),
             SqlType::Time => {
                 let micros = i64::from_be_bytes(fixed(bytes).ok_or_else(bad)?);
                 if !(0..=DAY).contains(&micros) {
@@ -257,6 +245,16 @@ fn utf8(bytes: &[u8]) -> Result<&str> {
 
 fn fixed<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
     bytes.try_into().ok()
+}
+
+fn decode_date(bytes: [u8; 4]) -> Result<i32> {
+    match i32::from_be_bytes(bytes) {
+        i32::MAX => Ok(DATE_INFINITY),
+        i32::MIN => Ok(DATE_NEG_INFINITY),
+        days => (days.checked_add(PG_EPOCH_DAYS))
+            .filter(|days| (MIN_DATE..=MAX_DATE).contains(days))
+            .ok_or_else(|| SqlError::new(SqlState::DATETIME_OVERFLOW, "date out of range")),
+    }
 }
 
 fn decode_timestamp(ty: SqlType, bytes: &[u8]) -> Result<i64> {
