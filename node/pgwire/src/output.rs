@@ -1,7 +1,7 @@
 //! Encoding of server messages into a connection's output buffer.
 
 use bytes::{BufMut, BytesMut};
-use crdb_sql::{Column, Datum, FormatSettings};
+use crdb_sql::{Column, Datum, FormatSettings, SqlType};
 use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{
     BindComplete, CloseComplete, ParseComplete, PortalSuspended,
@@ -179,7 +179,9 @@ impl Output {
             self.buffer.put_i16(column.attribute);
             self.buffer.put_u32(column.ty.oid());
             self.buffer.put_i16(column.ty.typlen());
-            self.buffer.put_i32(column.typmod);
+            // The type modifier of a record has a meaning only to the analyzer.
+            let is_record = column.ty == SqlType::Record;
+            self.buffer.put_i32(if is_record { -1 } else { column.typmod });
             self.buffer.put_i16(formats.is_binary(at).into());
         }
         self.end(start, u16::try_from(columns.len()).is_ok(), "a row description");

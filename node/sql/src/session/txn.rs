@@ -117,6 +117,8 @@ pub(super) struct Savepoint {
     vars: Vars,
     /// The schema changes and table locks to restore on rollback.
     staged: Option<Arc<Staged>>,
+    /// Whether the transaction could write. A later READ ONLY ends with the savepoint.
+    was_writable: bool,
 }
 
 /// An entry of the replay log.
@@ -425,18 +427,27 @@ impl OpenTxn {
     pub(super) fn savepoint(&mut self, client: &TxnClient, name: &str, vars: Vars) {
         let id = Some(self.txn(client).savepoint());
         let staged = self.schema.as_ref().map(|it| Arc::clone(it.state.lock().staged()));
-        self.savepoints.push(Savepoint { name: name.to_owned(), id, vars, staged });
+        let was_writable = !self.modes.read_only;
+        self.savepoints.push(Savepoint { name: name.to_owned(), id, vars, staged, was_writable });
     }
 
     /// Adds the restart savepoint, which needs no KV savepoint.
     pub(super) fn restart_savepoint(&mut self, vars: Vars) {
         let name = RESTART_SAVEPOINT.to_owned();
-        self.savepoints.push(Savepoint { name, id: None, vars, staged: None });
+        self.savepoints.push(Savepoint { name, id: None, vars, staged: None, was_writable: false });
+    }
+
+    /// Ends a READ ONLY that was set after the savepoint `at`.
+    fn restore_access_mode(&mut self, at: usize) {
+        if self.modes.as_of.is_none() && self.savepoints.get(at).is_some_and(|it| it.was_writable) {
+            self.modes.read_only = false;
+        }
     }
 
     /// Forgets a savepoint and those after it.
     pub(super) fn release(&mut self, name: &str) -> Result<(), SqlError> {
         let at = self.find(name)?;
+        self.restore_access_mode(at);
         let released = self.savepoints.split_off(at);
         if let Some(kv) = self.txn_if_begun() {
             released.iter().filter_map(|s| s.id).for_each(|id| kv.release(id));
@@ -465,6 +476,7 @@ impl OpenTxn {
             // The commit repeats every deferred check, so no earlier write relies on these reads.
             kv.forget_presence_since(id);
         }
+        self.restore_access_mode(at);
         self.savepoints.truncate(at + 1);
         if let Some(schema) = &self.schema {
             Box::pin(TxnChanger::of(schema).remove_released_locks()).await;

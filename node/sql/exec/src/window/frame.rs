@@ -134,8 +134,15 @@ impl<'p> Bounds<'p> {
             &arithmetic.subtract
         };
         let bound = shift.eval(eval, &[group.key.clone(), offset.clone()])?;
+        // An infinite offset that cancels an infinite key reaches every number.
+        let is_cancelled =
+            order.order.semantics.is_postgres() && bound.is_nan() && !group.key.is_nan();
+        let bound = if is_cancelled { &group.key } else { &bound };
         Ok(groups.partition_point(|group| {
-            let ordering = order.order.compare(&group.key, &bound);
+            if is_cancelled && !group.key.is_null() && !group.key.is_nan() {
+                return side == Side::End;
+            }
+            let ordering = order.order.compare(&group.key, bound);
             ordering.is_lt() || (side == Side::End && ordering.is_eq())
         }))
     }

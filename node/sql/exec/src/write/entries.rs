@@ -13,8 +13,8 @@ use bytes::Bytes;
 use crdb_keys::Key;
 use crdb_sql_catalog::elements::IndexState;
 use crdb_sql_catalog::encoding::{
-    IndexEntry, checked_row_key, checked_row_value, encode_declared_key, encode_index_entry,
-    encode_row_key, format_declared_key, format_values,
+    IndexEntry, checked_row_key, encode_declared_key, encode_index_entry, encode_row_key,
+    format_declared_key, format_values,
 };
 use crdb_sql_plan::physical::{IndexWriter, RowConversion, TableRules};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
@@ -55,7 +55,7 @@ pub(super) fn index_entry(
     let row = &*RowConversion::apply_if(writer.conversion.as_deref(), row)?;
     let Some(index) = &writer.index else {
         let key = checked_row_key(ctx.limits, table, row, format)?;
-        let value = checked_row_value(ctx.limits, table, &key, row, format)?;
+        let value = ctx.row_value(table, &key, row)?;
         let unique_part = match table.has_listed_prefixes() {
             true => encode_declared_key(table, row),
             false => key.slice(writer.prefixes.first().map_or(0, Vec::len)..),

@@ -1,11 +1,13 @@
 //! The steps that all writing statements share: assignments, constraint checks, inserting new keys,
 //! RETURNING and the commit.
 
+use bytes::Bytes;
 use crdb_keys::Key;
 use crdb_settings::Version;
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::encoding::{
-    checked_row_key, decode_row_key, encode_row_key, format_implicit_key, is_released_value,
+    checked_row_key, checked_row_value, decode_row_key, encode_row_key, format_implicit_key,
+    is_released_value,
 };
 use crdb_sql_expr::{Expr, eval_all};
 use crdb_sql_plan::physical::{AlterationRules, RowConversion, TableRules};
@@ -60,6 +62,15 @@ pub(super) fn duplicate_key_error(
 }
 
 impl ExecCtx<'_> {
+    /// Encodes the value of a row to be written, which all nodes must be able to decode.
+    pub(super) fn row_value(&self, table: &TableDesc, key: &Key, row: &[Datum]) -> Result<Bytes> {
+        if !row.iter().all(is_released_value) {
+            let what = "arrays with other bounds or dimensions";
+            self.info.node.check_version(Version::V0_2, what)?;
+        }
+        checked_row_value(self.limits, table, key, row, &self.info.env.format)
+    }
+
     /// Encodes the key of a row to be written, and checks that a partition accepts the row.
     pub(super) fn row_key(&self, table: &TableDesc, row: &[Datum]) -> Result<Key> {
         if !table.accepts(row) {
@@ -126,9 +137,6 @@ fn check_constraints(
 /// constraints.
 pub(super) fn complete_row(ctx: &ExecCtx<'_>, rules: &TableRules, row: &mut Row) -> Result<()> {
     compute_columns(ctx, rules, row)?;
-    if !row.iter().all(is_released_value) {
-        ctx.info.node.check_version(Version::V0_2, "arrays with other bounds or dimensions")?;
-    }
     check_constraints(ctx, &rules.table, &rules.checks, row)?;
     let conversion = rules.alteration.as_ref().and_then(|it| it.conversion.as_deref());
     let converted = RowConversion::apply_if(conversion, row).map_err(|error| {

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 
 use crdb_keys::Key;
 use crdb_sql_catalog::TableDesc;
-use crdb_sql_catalog::encoding::{checked_row_value, encode_row_key};
+use crdb_sql_catalog::encoding::encode_row_key;
 use crdb_sql_plan::physical::TableRules;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 use futures::FutureExt as _;
@@ -95,7 +95,7 @@ async fn stage(ctx: &mut ExecCtx<'_>, table: &TableDesc, changes: Changes<'_>) -
 }
 
 async fn put_row(ctx: &mut ExecCtx<'_>, table: &TableDesc, key: Key, row: &[Datum]) -> Result<()> {
-    let value = checked_row_value(ctx.limits, table, &key, row, &ctx.info.env.format)?;
+    let value = ctx.row_value(table, &key, row)?;
     ctx.txn.put(key, value).await
 }
 
@@ -152,7 +152,7 @@ async fn write_new_rows(
 ) -> Result<()> {
     for (row, key) in rows.iter().zip(keys) {
         ctx.yield_budget.spend().await?;
-        let value = checked_row_value(ctx.limits, table, &key, row, &ctx.info.env.format)?;
+        let value = ctx.row_value(table, &key, row)?;
         if let NewKeys::Exists(key) = ctx.txn.insert(key, value).await? {
             return Err(duplicate_key_error(ctx, table, rows, &key));
         }

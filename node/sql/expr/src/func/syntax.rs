@@ -1,6 +1,6 @@
 //! The functions that SQL spells as keywords or prefix operators, and that have no name to call.
 
-use crdb_value::{Datum, Semantics, SqlType};
+use crdb_value::{Datum, Json, Semantics, SqlType};
 
 use super::builtin::{Arg, Builtin, str_at};
 use super::catalog::oid_at;
@@ -29,6 +29,23 @@ pub static SIMILAR: Builtin =
     })
     .by_semantics();
 
+/// Like [`POSTGRES_ORDER`], for a part of a `jsonb`.
+fn json_order_key(json: &Json) -> Datum {
+    let (count, parts) = crdb_value::stack::maybe_grow(|| match json {
+        Json::Array(items) => (items.len(), Vec::from_iter(items.iter().map(json_order_key))),
+        Json::Object(map) => {
+            let members = crdb_value::json::members(map, Semantics::Postgres);
+            let pairs = members
+                .into_iter()
+                .flat_map(|(key, value)| [Datum::text(key.as_str()), json_order_key(value)]);
+            (map.len(), pairs.collect())
+        }
+        scalar => (0, vec![Datum::json(scalar.clone())]),
+    });
+    let head = [json.rank().into(), i64::try_from(count).unwrap_or(i64::MAX)].map(Datum::Int);
+    Datum::array(SqlType::Unknown, head.into_iter().chain(parts).collect())
+}
+
 /// Converts a value to one whose stored order is PostgreSQL's order of the first.
 pub static POSTGRES_ORDER: Builtin =
     Builtin::new("postgres_order", &[], SqlType::Unknown, |_, a| {
@@ -38,6 +55,10 @@ pub static POSTGRES_ORDER: Builtin =
             let parts = match value {
                 Datum::Array(array) => [keys(&array.items), value.clone()],
                 Datum::Record(record) => [keys(&record.values), Datum::Null],
+                Datum::Json(json) => {
+                    let is_empty = matches!(&**json, Json::Array(items) if items.is_empty());
+                    [Datum::Bool(!is_empty), json_order_key(json)]
+                }
                 _ => [Datum::Null, value.clone()],
             };
             let rank = Datum::Int(if value.is_null() { 2 } else { value.is_nan().into() });

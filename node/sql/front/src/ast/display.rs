@@ -100,7 +100,11 @@ fn string(f: &mut Formatter<'_>, text: &str) -> fmt::Result {
 
 impl Display for TypeName {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        self.name.fmt(f)?;
+        match (self.name.parts.as_slice(), &self.modifiers) {
+            // Without quotes, it would get the length 1.
+            ([only], TypeModifiers::None) if only.value == "bit" => f.write_str("\"bit\"")?,
+            _ => self.name.fmt(f)?,
+        }
         match &self.modifiers {
             TypeModifiers::None => {}
             TypeModifiers::Length(length) => write!(f, "({length})")?,
@@ -249,13 +253,11 @@ impl Expr {
                 list(f, items)?;
                 f.write_char(')')
             }
-            Expr::Subscript { expr, subscript } => {
+            Expr::Subscript { expr, subscript, is_chained } => {
                 match expr.as_ref() {
                     Expr::Column(column) => column.fmt(f)?,
                     // In parentheses, it would be no further dimension of the same subscript.
-                    Expr::Subscript { subscript: inner, .. } if subscript.continues(inner) => {
-                        expr.fmt(f)?
-                    }
+                    Expr::Subscript { .. } if *is_chained => expr.fmt(f)?,
                     other => write!(f, "({other})")?,
                 }
                 subscript.fmt(f)

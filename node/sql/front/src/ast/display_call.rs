@@ -21,7 +21,8 @@ impl FunctionCall {
                     .then(|| write!(f, "EXTRACT({field} FROM {from})"))
             }
             ("normalize", [text, Expr::Literal(Literal::String(form), _)]) => {
-                Some(write!(f, "NORMALIZE({text}, {form})"))
+                let is_keyword = matches!(form.as_str(), "NFC" | "NFD" | "NFKC" | "NFKD");
+                is_keyword.then(|| write!(f, "NORMALIZE({text}, {form})"))
             }
             ("position", [text, part]) => {
                 Some(write!(f, "POSITION({} IN {})", Operand(part), Operand(text)))

@@ -171,6 +171,8 @@ pub enum Expr {
         expr: Box<Expr>,
         /// The index or slice.
         subscript: Box<Subscript>,
+        /// Whether it directly follows another subscript, as in `a[1][2]` but not `(a[1])[2]`.
+        is_chained: bool,
     },
     /// `(expr).field`.
     Field {
@@ -444,14 +446,6 @@ pub enum Subscript {
     Index(Expr),
     /// `[i:j]`, either end open.
     Slice(Option<Expr>, Option<Expr>),
-}
-
-impl Subscript {
-    /// Whether it is taken for the next dimension after `previous`. The tree has no parentheses, so
-    /// an index after a slice is taken to be one into that slice.
-    pub fn continues(&self, previous: &Self) -> bool {
-        matches!((previous, self), (Self::Index(_), _) | (_, Self::Slice(..)))
-    }
 }
 
 /// A function call.

@@ -81,7 +81,7 @@ impl Expr {
             }
             Self::Function(call) => call.visit(visitor),
             Self::Array(items, _) | Self::Row(items, _) => visit_all(items, visitor),
-            Self::Subscript { expr, subscript } => {
+            Self::Subscript { expr, subscript, .. } => {
                 expr.visit(visitor);
                 match &mut **subscript {
                     Subscript::Index(index) => index.visit(visitor),

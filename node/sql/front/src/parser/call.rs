@@ -94,7 +94,7 @@ impl Cursor<'_> {
     fn normalize_arguments(&mut self) -> Result<Vec<Expr>> {
         let mut args = vec![self.expr()?];
         if self.eat(Token::Comma) {
-            args.push(self.normal_form().map_or_else(|| self.syntax_here(), Ok)?);
+            args.push(self.normal_form().map_or_else(|| self.expr(), Ok)?);
         }
         Ok(args)
     }

@@ -22,10 +22,15 @@ impl Cursor<'_> {
         };
         let mut chain = 0;
         while matches!(self.peek_nth(0), Token::LBracket | Token::Period) {
+            let is_chained = chain > 0 && matches!(expr, Expr::Subscript { .. });
             self.extend_chain(&mut chain)?;
             expr = match self.eat(Token::Period) {
                 true => Expr::Field { expr: Box::new(expr), field: self.field()? },
-                false => Expr::Subscript { expr: Box::new(expr), subscript: self.subscript()? },
+                false => Expr::Subscript {
+                    expr: Box::new(expr),
+                    subscript: self.subscript()?,
+                    is_chained,
+                },
             };
         }
         Ok(expr)

@@ -187,7 +187,7 @@ impl Cursor<'_> {
     fn is_interval_field_at(&self, offset: usize, is_literal: bool) -> bool {
         let word = self.lexeme(offset);
         word.is_any(&INTERVAL_FIELDS)
-            || is_literal && LITERAL_UNITS.split(' ').any(|it| word.is(it))
+            || is_literal && !self.is_postgres() && LITERAL_UNITS.split(' ').any(|it| word.is(it))
     }
 
     /// Parses `field [TO field] [(digits)]` if it is next.

@@ -188,6 +188,13 @@ impl Analyzer<'_> {
                     args.iter().chain(args.first()).map(|it| it.expr.clone()).collect(),
                 ));
             }
+            _ if agg::is_aggregate(name) && !agg::is_ordered_set(name) => {
+                agg::resolve(name, &types, self.dialect)?;
+                let message = format!(
+                    "{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP"
+                );
+                return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+            }
             _ => return Err(undefined(name, &types)),
         };
         if direct.len() != keys.len() {

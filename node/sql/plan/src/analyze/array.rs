@@ -5,7 +5,7 @@ use crdb_sql_expr::func::{Builtin, int_at, str_at};
 use crdb_sql_expr::{Binding, FuncRef};
 use crdb_sqlfront::ast::{self, Subscript};
 use crdb_value::cast::CastContext;
-use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{ArrayValue, Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::composite::integer;
@@ -87,15 +87,18 @@ impl Analyzer<'_> {
         clause: Clause,
     ) -> Result<Typed> {
         let mut subscripts: Vec<&Subscript> = Vec::new();
-        while let ast::Expr::Subscript { expr, subscript } = e {
-            // In the released dialects, a slice of a slice is one of its first dimension.
+        while let ast::Expr::Subscript { expr, subscript, is_chained } = e {
+            // In the released dialects, a subscript after a slice applies to that slice.
             let is_open =
                 matches!(**subscript, Subscript::Index(_)) || self.has_postgres_overloads();
-            if subscripts.first().is_some_and(|next| !(is_open && next.continues(subscript))) {
+            if !is_open && !subscripts.is_empty() {
                 break;
             }
             subscripts.insert(0, subscript);
             e = expr;
+            if !is_chained {
+                break;
+            }
         }
         let whole = self.expr(scope, e, clause)?;
         let (given, pos) = (whole.ty(), e.pos());
@@ -146,6 +149,12 @@ impl Analyzer<'_> {
                 false => self.coerce_implicit(index, SqlType::Int8),
             }
         };
+        if subscripts.len() > ArrayValue::DIMENSIONS_MAX {
+            let (count, max) = (subscripts.len(), ArrayValue::DIMENSIONS_MAX);
+            let message =
+                format!("number of array dimensions ({count}) exceeds the maximum allowed ({max})");
+            return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
+        }
         let mut operands = Vec::new();
         for subscript in subscripts {
             match subscript {
@@ -204,6 +213,11 @@ impl Analyzer<'_> {
             }
             _ => return Err(not_array_error(ty, value.pos())),
         };
+        if let ast::Expr::Default(pos) = value {
+            return Err(
+                SqlError::unsupported("DEFAULT for a part of an array").with_position(pos.0)
+            );
+        }
         let value = self.expr(scope, value, clause)?;
         let value = self.coerce(value, TypeSpec::plain(takes), CastContext::Assignment)?;
         let args =

@@ -259,8 +259,9 @@ impl Analyzer<'_> {
         }
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         let ty = common_type("COALESCE", &types, self.semantics())?;
+        let spec = self.common_spec(ty, &Vec::from_iter(args.iter().map(|it| it.spec)));
         let args = args.into_iter().map(|a| self.coerce_implicit(a, ty)).collect::<Result<_>>()?;
-        Ok(Typed::new(Raw::Coalesce(args), ty))
+        Ok(Typed { expr: Raw::Coalesce(args), spec })
     }
 
     fn nullif(&mut self, args: Vec<Typed>) -> Result<Typed> {

@@ -27,10 +27,18 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         let mut values = Vec::new();
         for item in items {
-            let value = self.expr(scope, item, clause)?;
-            if let ast::Expr::Field { field, .. } = item
+            let mut value = self.expr(scope, item, clause)?;
+            if let ast::Expr::Field { expr, field } = item
                 && field.value == ALL_FIELDS
             {
+                // The fields of a table's row are NULL anyway if an outer join has no match for it.
+                let is_table = matches!(**expr, ast::Expr::Column(_));
+                value.expr = match value.expr {
+                    Raw::Case { otherwise, .. } if is_table && self.has_postgres_overloads() => {
+                        *otherwise
+                    }
+                    whole => whole,
+                };
                 let fields = self.fields(value)?;
                 self.bind(|it| it.add_fields(Some(field.pos), &fields));
                 values.extend(fields.into_iter().map(|(_, field)| field));

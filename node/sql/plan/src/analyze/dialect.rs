@@ -10,7 +10,7 @@ use crdb_sql_catalog::dialect_mark::{marked, split};
 use crdb_sql_expr::func::{Origin, procs};
 use crdb_sql_expr::semantics_of;
 use crdb_sqlfront::ast::{self, BinaryOp};
-use crdb_value::{FormatSettings, Result, Semantics};
+use crdb_value::{FormatSettings, Result, Semantics, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::context::AnalysisContext;
@@ -59,6 +59,14 @@ impl<'a> Analyzer<'a> {
     /// Whether operators and functions are chosen by PostgreSQL's rules.
     pub(super) fn has_postgres_overloads(&self) -> bool {
         self.dialect.rules().has_postgres_overloads
+    }
+
+    /// Returns the common type `ty` of some values, with their modifier if all have the same and
+    /// the dialect keeps it.
+    pub(super) fn common_spec(&self, ty: SqlType, all: &[TypeSpec]) -> TypeSpec {
+        let is_shared = |spec: &&TypeSpec| spec.ty == ty && all.iter().all(|it| it == *spec);
+        let shared = all.first().filter(is_shared).filter(|_| self.has_postgres_overloads());
+        shared.copied().unwrap_or_else(|| TypeSpec::plain(ty))
     }
 
     /// Returns the settings by which literals are read.

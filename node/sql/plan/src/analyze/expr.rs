@@ -7,7 +7,9 @@ use crdb_sql_expr::{Binding, CmpOp, FuncRef, srf_not_allowed};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
 use crdb_value::cast::{CastContext, check_int};
-use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, bits, interval};
+use crdb_value::{
+    Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, TypeSpec, bits, interval,
+};
 
 use super::Analyzer;
 use super::comparison::no_operator;
@@ -196,7 +198,10 @@ impl Analyzer<'_> {
                 None if is_number => Interval::parse(&format!("{text} {fields}"), false),
                 None => Interval::parse(text, false),
             };
-            return Ok(Typed::new(Raw::Const(Datum::Interval(interval?)), SqlType::Interval));
+            let typmod = interval::typmod(fields, None).unwrap_or(-1);
+            let spec =
+                self.common_spec(SqlType::Interval, &[TypeSpec { ty: SqlType::Interval, typmod }]);
+            return Ok(Typed { expr: Raw::Const(Datum::Interval(interval?)), spec });
         }
         let spec = self.cast_type(ty)?;
         let is_string =
@@ -422,11 +427,12 @@ impl Analyzer<'_> {
         // PostgreSQL looks at the type of ELSE first.
         types.rotate_right(self.has_postgres_overloads().into());
         let ty = common_type("CASE", &types, self.semantics())?;
+        let spec = self.common_spec(ty, &Vec::from_iter(results.iter().map(|it| it.spec)));
         let mut results =
             results.into_iter().map(|r| self.coerce_implicit(r, ty)).collect::<Result<Vec<_>>>()?;
         let otherwise = Box::new(results.pop().unwrap_or(Raw::Const(Datum::Null)));
         let branches = conditions.into_iter().zip(results).collect();
-        Ok(Typed::new(shared.around(Raw::Case { branches, otherwise }), ty))
+        Ok(Typed { expr: shared.around(Raw::Case { branches, otherwise }), spec })
     }
 }
 

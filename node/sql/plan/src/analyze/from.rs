@@ -219,9 +219,13 @@ impl Analyzer<'_> {
             return Err(SqlError::syntax("* is not allowed as the argument of a table function")
                 .with_position(pos.0));
         };
-        let mut defined = Vec::new();
+        let mut defined: Vec<(String, TypeSpec)> = Vec::new();
         for (name, ty) in &function.column_types {
             self.gate("column definitions of a function")?;
+            if defined.iter().any(|(earlier, _)| *earlier == name.value) {
+                let message = format!("column name \"{}\" specified more than once", name.value);
+                return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message));
+            }
             defined.push((name.value.clone(), self.cast_type(ty)?));
         }
         let defined = (!defined.is_empty()).then(|| defined.into());

@@ -351,7 +351,7 @@ fn boolean_tests(key: &[Expr], predicate: &[Expr]) -> Vec<(Expr, Vec<Expr>)> {
     tests.map(|it| (it.clone(), simplified([it]))).collect()
 }
 
-fn check_key_type(ty: SqlType) -> Result<()> {
+pub(super) fn check_key_type(ty: SqlType) -> Result<()> {
     if is_key_type(ty) {
         return Ok(());
     }

@@ -1,9 +1,9 @@
 //! Analysis of joins, and of the cross product of the items of a FROM clause.
 
-use crdb_sql_expr::CmpOp;
+use crdb_sql_expr::{CmpOp, Expr};
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
-use crdb_value::{Result, SqlError, SqlState, TypeSpec};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::raw::{Raw, Typed, lower, needs_apply};
@@ -120,6 +120,12 @@ impl Analyzer<'_> {
                 )
                 .with_position(written.pos.0));
         }
+        if join.kind.keeps_right() {
+            self.add_match_marker(&written.left, &mut join.left, &mut scope);
+        }
+        if join.kind.keeps_left() {
+            self.add_match_marker(&written.right, &mut join.right, &mut right);
+        }
         scope.columns.iter_mut().for_each(|it| it.optional |= join.kind.keeps_right());
         right.columns.iter_mut().for_each(|it| it.optional |= join.kind.keeps_left());
         let is_in_right =
@@ -160,6 +166,33 @@ impl Analyzer<'_> {
             None => {}
         }
         Ok((join.into(), scope))
+    }
+
+    /// Adds a hidden constant to the nullable side of an outer join, unless that has a NOT NULL
+    /// column. A whole-row reference tells by it whether a row of NULLs has matched.
+    fn add_match_marker(&mut self, item: &ast::TableExpr, plan: &mut Node, scope: &mut Scope) {
+        let is_not_null = |it: &ScopeColumn| {
+            let stored = it.origin.as_ref().and_then(|(table, at)| table.columns.get(*at));
+            stored.is_some_and(|it| !it.nullable)
+        };
+        let Some(first) = scope.columns.first().filter(|_| self.has_postgres_overloads()) else {
+            return;
+        };
+        let is_virtual = first.schema.is_some() && first.origin.is_none();
+        if matches!(item, ast::TableExpr::Join(_))
+            || is_virtual
+            || scope.columns.iter().any(is_not_null)
+        {
+            return;
+        }
+        let (id, spec) = (self.ids.add(), TypeSpec::plain(SqlType::Bool));
+        let marker = ScopeColumn {
+            hidden: true,
+            schema: first.schema.clone(),
+            ..ScopeColumn::new(id, first.table.clone(), String::new(), spec)
+        };
+        scope.columns.push(marker);
+        *plan = std::mem::take(plan).then(Op::Compute(vec![(id, Expr::Const(Datum::Bool(true)))]));
     }
 
     /// Plans a USING or NATURAL join. The shared columns are compared, and appear once, first.

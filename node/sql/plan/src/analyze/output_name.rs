@@ -11,10 +11,12 @@ pub(super) fn output_name(e: &ast::Expr, dialect: Dialect) -> String {
     let is_exact = dialect.rules().has_postgres_grammar;
     match e {
         // A cast of a literal, a cast or a CASE is named after its type.
-        ast::Expr::Cast { expr, ty, .. } if !keeps_name(expr) => match ty.name.last().as_str() {
-            "int" if is_exact => "int4".to_owned(),
-            name => name.to_owned(),
-        },
+        ast::Expr::Cast { expr, ty, .. } if !keeps_name(expr, dialect) => {
+            match ty.name.last().as_str() {
+                "int" if is_exact => "int4".to_owned(),
+                name => name.to_owned(),
+            }
+        }
         ast::Expr::Column(reference) => reference.column().value.clone(),
         ast::Expr::Function(call) => {
             let name = function_name(&call.name);
@@ -22,7 +24,7 @@ pub(super) fn output_name(e: &ast::Expr, dialect: Dialect) -> String {
         }
         ast::Expr::Cast { expr, .. } => output_name(expr),
         ast::Expr::Case { otherwise, .. } => match otherwise.as_deref() {
-            Some(otherwise) if keeps_name(otherwise) => output_name(otherwise),
+            Some(otherwise) if keeps_name(otherwise, dialect) => output_name(otherwise),
             _ => "case".to_owned(),
         },
         ast::Expr::Array(..) | ast::Expr::ArraySubquery(..) => "array".to_owned(),
@@ -32,7 +34,8 @@ pub(super) fn output_name(e: &ast::Expr, dialect: Dialect) -> String {
         ast::Expr::AtTimeZone { .. } => "timezone".to_owned(),
         ast::Expr::Field { field, .. } => field.value.clone(),
         ast::Expr::Row(..) => "row".to_owned(),
-        ast::Expr::Subquery(query, _) => match &query.body {
+        ast::Expr::Subquery(query, _) => match first_branch(&query.body, is_exact) {
+            ast::QueryBody::Values(_) if is_exact => "column1".to_owned(),
             ast::QueryBody::Select(select) => match select.items.first() {
                 Some(ast::SelectItem::Expr { alias: Some(alias), .. }) => alias.value.clone(),
                 Some(ast::SelectItem::Expr { expr, alias: None }) => output_name(expr),
@@ -44,12 +47,25 @@ pub(super) fn output_name(e: &ast::Expr, dialect: Dialect) -> String {
     }
 }
 
+/// Returns the part of a query that names its columns. Only with `descends` can that be nested.
+fn first_branch(mut body: &ast::QueryBody, descends: bool) -> &ast::QueryBody {
+    loop {
+        body = match body {
+            ast::QueryBody::SetOp { left, .. } if descends => left.as_ref(),
+            ast::QueryBody::Query(query) if descends => &query.body,
+            _ => return body,
+        };
+    }
+}
+
 /// Whether an expression keeps its column name when it is cast.
-fn keeps_name(e: &ast::Expr) -> bool {
+fn keeps_name(e: &ast::Expr, dialect: Dialect) -> bool {
+    let keeps_name = |e| keeps_name(e, dialect);
     match e {
         ast::Expr::Cast { expr, .. } => keeps_name(expr),
         ast::Expr::Case { otherwise, .. } => otherwise.as_deref().is_some_and(keeps_name),
         ast::Expr::Literal(..) => false,
-        other => output_name(other, Dialect::default()) != "?column?",
+        ast::Expr::Subquery(..) if dialect.rules().has_postgres_grammar => true,
+        other => output_name(other, dialect) != "?column?",
     }
 }

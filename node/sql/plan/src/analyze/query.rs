@@ -9,7 +9,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 use super::Analyzer;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Relation, Scope};
-use super::types::{common_type, has_session_input};
+use super::types::{check_ordered, common_type, has_session_input};
 use crate::logical::scalar::definition;
 use crate::logical::{ColumnId, Node, Op, SetOp, Subplan};
 use crate::physical::{Column, SetKind};
@@ -228,15 +228,39 @@ impl Analyzer<'_> {
                     .map_err(|e| e.with_position(pos.0))?,
             );
         }
-        let columns = left
-            .columns
-            .iter()
-            .zip(&types)
-            .map(|(c, ty)| Column::new(c.name.clone(), *ty))
-            .collect();
+        if !all || kind != SetKind::Union {
+            types.iter().try_for_each(|ty| check_ordered(*ty, "equality"))?;
+        }
+        let column = |((l, r), ty): ((&Column, &Column), &SqlType)| {
+            let specs = [l, r].map(|it| TypeSpec { ty: it.ty, typmod: it.typmod });
+            Column { typmod: self.common_spec(*ty, &specs).typmod, ..Column::new(&l.name, *ty) }
+        };
+        let columns =
+            Vec::from_iter(left.columns.iter().zip(&right.columns).zip(&types).map(column));
+        // Values of `char(n)` that differ in their padding are equal.
+        let is_ragged = |it: &Column| it.ty == SqlType::Bpchar && it.typmod < 0;
+        let strips = self.has_postgres_overloads() && columns.iter().any(is_ragged);
+        if strips && kind != SetKind::Union {
+            return Err(SqlError::unsupported(format!(
+                "{name} of char(n) with another length or type"
+            ))
+            .with_hint("Cast both sides to text.")
+            .with_position(pos.0));
+        }
         let inputs = [self.convert(left, &types)?, self.convert(right, &types)?];
         let ids: Vec<ColumnId> = self.ids.add_range(types.len()).collect();
-        let node = Node::SetOp(Box::new(SetOp { kind, all, columns: ids.clone(), inputs }));
+        let set = SetOp { kind, all: all || strips, columns: ids.clone(), inputs };
+        let mut node = Node::SetOp(Box::new(set));
+        if strips && !all {
+            let mut keys = Vec::new();
+            for (id, column) in ids.iter().zip(&columns) {
+                let ty = if is_ragged(column) { SqlType::Text } else { column.ty };
+                keys.push(self.coerce_implicit(Typed::new(Raw::Column(*id), column.ty), ty)?);
+            }
+            let keys = self.computed(node, keys)?;
+            node =
+                keys.node.then(Op::Distinct(keys.columns.into_iter().map(Expr::Column).collect()));
+        }
         Ok(Relation { plan: Subplan { node, columns: ids }, columns })
     }
 

@@ -53,10 +53,14 @@ impl Analyzer<'_> {
         self.order_by(&mut scope, order_by, &columns, &mut list)?;
         if let ast::Distinct::On(exprs) = &select.distinct {
             for e in exprs {
-                let at = match output_position(e, &columns)? {
-                    Some(at) => at,
-                    None => list.position_of(self.expr(&mut scope, e, SELECT)?.expr),
+                let (at, ty) = match output_position(e, &columns)? {
+                    Some(at) => (at, columns.get(at).map_or(SqlType::Unknown, |it| it.ty)),
+                    None => {
+                        let Typed { expr, spec } = self.expr(&mut scope, e, SELECT)?;
+                        (list.position_of(expr), spec.ty)
+                    }
                 };
+                check_ordered(ty, "equality").map_err(|error| error.with_position(e.pos().0))?;
                 list.distinct_on.push(at);
             }
             list.check_distinct_on(order_by)?;
@@ -282,6 +286,7 @@ impl Analyzer<'_> {
             if matches!(e, ast::Expr::Subquery(..)) && needs_apply(&typed.expr) {
                 self.gate("a correlated subquery in GROUP BY")?;
             }
+            check_ordered(typed.ty(), "equality").map_err(|it| it.with_position(e.pos().0))?;
             groups.push(typed.expr);
         }
         Ok(groups)

@@ -78,6 +78,9 @@ impl Analyzer<'_> {
         let (kind, takes, result) = match (name, types.as_slice()) {
             ("generate_series", _) => self.series(&types)?,
             ("unnest", [SqlType::Array(elem)]) => (SrfKind::Unnest, types.clone(), **elem),
+            ("unnest", [SqlType::Unknown]) if self.has_postgres_overloads() => {
+                return Err(call_error(overload::NoOverload::Ambiguous, name, &types));
+            }
             ("unnest", _) => return Err(undefined(name, &types)),
             _ => return self.call_function(name, args),
         };

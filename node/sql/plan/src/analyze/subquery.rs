@@ -126,8 +126,10 @@ impl Analyzer<'_> {
             }
             ast::Expr::Subquery(query, pos) => {
                 let nested = self.nested(scope, query, clause)?;
-                let column = single_column(&nested, *pos)?;
-                Ok(Typed::new(self.wrap(nested, SubqueryKind::Scalar, Vec::new()), column))
+                let ty = single_column(&nested, *pos)?;
+                let typmod = nested.relation.columns.first().map_or(-1, |it| it.typmod);
+                let spec = self.common_spec(ty, &[TypeSpec { ty, typmod }]);
+                Ok(Typed { expr: self.wrap(nested, SubqueryKind::Scalar, Vec::new()), spec })
             }
             ast::Expr::ArraySubquery(query, pos) => {
                 let nested = self.nested(scope, query, clause)?;

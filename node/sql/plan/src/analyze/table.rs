@@ -220,6 +220,9 @@ pub(super) fn key_columns(
 pub(super) fn make_key(columns: &mut [ColumnDesc], key: &[KeyColumn]) -> Result<()> {
     for part in key {
         let Some(column) = columns.get_mut(part.column) else { continue };
+        if !column.spec.ty.has_order() {
+            super::index::check_key_type(column.spec.ty)?;
+        }
         if !is_key_type(column.spec.ty) {
             return Err(SqlError::unsupported(format!(
                 "column \"{}\" of type {} in a primary key",

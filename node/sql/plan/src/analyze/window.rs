@@ -34,6 +34,7 @@ fn resolve(call: Call<'_>) -> Result<Signature> {
         let (kind, arg_type, result) = (resolved.kind, resolved.value_type(), resolved.result);
         return Ok((F::Aggregate { kind, arg_type, result }, resolved.args, result));
     };
+    let count = crdb_sql_expr::func::integer_type(dialect);
     let is_count = |ty: &SqlType| ty.is_int() || *ty == Unknown;
     let common = |types: &[SqlType]| common_type(name, types, semantics_of(dialect));
     let (takes, result) = match (function, types) {
@@ -44,10 +45,10 @@ fn resolve(call: Call<'_>) -> Result<Signature> {
             common(&[*value]).map(|ty| (vec![ty], ty))?
         }
         (F::Lag | F::Lead | F::NthValue, [value, n]) if is_count(n) => {
-            common(&[*value]).map(|ty| (vec![ty, Int8], ty))?
+            common(&[*value]).map(|ty| (vec![ty, count], ty))?
         }
         (F::Lag | F::Lead, [value, n, default]) if is_count(n) => {
-            common(&[*value, *default]).map(|ty| (vec![ty, Int8, ty], ty))?
+            common(&[*value, *default]).map(|ty| (vec![ty, count, ty], ty))?
         }
         _ => return Err(undefined(name, types)),
     };

@@ -13,6 +13,7 @@ use super::Analyzer;
 use super::query::resolve_unknown_types;
 use super::recursion::{check_recursive_term, definition_order};
 use super::scope::{Clause, Cte, Relation};
+use super::types::{check_ordered, common_type};
 use super::write::Output;
 use crate::logical::{ColumnId, Node, Op, Recursive, SharedQuery, Source, Subplan};
 use crate::physical::{Column, StagedPart, StagedPlan, StatementPlan};
@@ -236,6 +237,12 @@ impl Analyzer<'_> {
             return self.set_op(*op, *all, first, step, *pos);
         }
         let types: Vec<SqlType> = columns.iter().map(|column| column.ty).collect();
+        if !all {
+            types.iter().try_for_each(|ty| check_ordered(*ty, "equality"))?;
+        }
+        if self.has_postgres_overloads() {
+            self.check_recursive_types(name, &types, &step.columns)?;
+        }
         // A stored view keeps working, whatever an earlier release has accepted.
         if *all && (self.views.open.is_empty() || self.views.is_definition) {
             check_recursive_term(&step.plan.node, number)
@@ -249,6 +256,22 @@ impl Analyzer<'_> {
             inputs,
         }));
         Ok(Relation { plan: Subplan { node, columns: ids }, columns })
+    }
+
+    /// Fails if the recursive term of the query `name` would widen the `types` of its first term.
+    fn check_recursive_types(&self, name: &str, types: &[SqlType], step: &[Column]) -> Result<()> {
+        for ((first, later), nth) in types.iter().zip(step).zip(1..) {
+            let overall = common_type("UNION", &[*first, later.ty], self.semantics())?;
+            if overall != *first {
+                let message = format!(
+                    "recursive query \"{name}\" column {nth} has type {first} in non-recursive \
+                     term but type {overall} overall"
+                );
+                return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message)
+                    .with_hint("Cast the output of the non-recursive term to the correct type."));
+            }
+        }
+        Ok(())
     }
 
     /// Resolves a name to a CTE, if one is in scope.

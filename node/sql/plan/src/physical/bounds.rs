@@ -321,7 +321,10 @@ pub(super) fn nan_of(ty: SqlType) -> Option<Datum> {
 /// function maps more characters, and maps the result of today's as it maps `x`.
 pub(super) fn superseded_key(condition: &Expr, column: &Expr) -> Option<Expr> {
     let Expr::Call(old, args) = column else { return None };
-    let is_corrected = |e: &Expr| matches!(e, Expr::Call(new, same) if same == args && superseded_by(new.0).is_some_and(|it| std::ptr::eq(it, old.0)));
+    let is_corrected = |e: &Expr| {
+        let Expr::Call(new, same) = e else { return false };
+        same == args && superseded_by(new.0).is_some_and(|it| std::ptr::eq(it, old.0))
+    };
     let (op, value) = comparison(condition, &is_corrected).filter(|_| old.0.name == "upper")?;
     (op == CmpOp::Eq).then(|| Expr::Call(old.clone(), vec![value.clone()]))
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crdb_sql_catalog::alteration::DroppedPart;
 use crdb_sql_catalog::columns::reads_column;
-use crdb_sql_catalog::encoding::encode_datum;
+use crdb_sql_catalog::encoding::{encode_datum, is_released_value};
 use crdb_sql_catalog::{
     ColumnDesc, IdentityKind, SequenceOwner, TableDesc, TableName, dependents_error,
 };
@@ -115,6 +115,10 @@ impl Drafter<'_> {
             Some(default) if default.calls.is_empty() && !default.value.is_volatile() => {
                 let ctx = EvalCtx::new(self.info.env);
                 let value = default.value.eval(&ctx, &[])?;
+                if !is_released_value(&value) {
+                    analyzer.is_new_definition = true;
+                    analyzer.gate("an array with other bounds or dimensions")?;
+                }
                 column.missing = (!value.is_null()).then(|| encode_datum(&value));
             }
             _ => self.draft.work.filled_columns.push(column.id),
