@@ -31,6 +31,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "evaluation_counts",
     "extensions",
     "foreign_keys",
+    "function_edges",
     "generated_columns",
     "index_placement",
     "index_plans",
@@ -117,6 +118,7 @@ macro_rules! scripts {
 }
 
 scripts! {
+    function_edges
     alter_columns alter_forms alter_keys alter_types generated_columns
     advisory_locks bulk_changes casts catalog catalog_elements checks clients cluster_settings
     conflicts correlation ddl dialect errors evaluation foreign_keys functions grouping
@@ -125,6 +127,7 @@ scripts! {
     privileges psql records recursion reflection rewrites roles row_changes row_sources sequences sets
     settings
     comments dump extensions catalogs_15
+    dialect_results postgres_expressions postgres_order postgres_types stored_dialects
     schemas table_sources temporary_tables
     enums views view_dependencies view_privileges materialized_views
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert

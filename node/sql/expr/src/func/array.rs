@@ -103,9 +103,17 @@ fn positions(args: &[Datum]) -> Result<Option<impl Iterator<Item = i64>>> {
     Ok(Some((lower..).zip(&array.items).filter(move |(_, it)| *it == wanted).map(|(at, _)| at)))
 }
 
+/// Whether the array is empty, or has no NULL although that is the wanted element.
+fn is_absent(args: &[Datum]) -> bool {
+    let [Datum::Array(array), wanted, ..] = args else { return true };
+    array.items.is_empty() || wanted.is_null() && !array.items.contains(wanted)
+}
+
 fn position(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let Some(mut found) = positions(args)? else { return Ok(Datum::Null) };
     let start = match args.get(2) {
+        // PostgreSQL does not get as far as the start if nothing can be found.
+        Some(Datum::Null) if is_absent(args) => return Ok(Datum::Null),
         Some(Datum::Null) => return Err(null_error("initial position must not be null")),
         Some(_) => int_at(args, 2),
         None => i64::MIN,
@@ -127,7 +135,7 @@ fn replace(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 
 fn fill(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let numbers = |value: &Datum| {
-        let Datum::Array(array) = value else {
+        let (Datum::Array(array), false) = (value, args.last().is_some_and(Datum::is_null)) else {
             return Err(null_error("dimension array or low bound array cannot be null"));
         };
         only_dimension(array).ok_or_else(|| subscript_error("wrong number of array subscripts"))?;
@@ -317,15 +325,21 @@ pub static STACK_ROWS: Builtin = Builtin::new("array", &[], S::Unknown, |ctx, ar
 
 /// Returns the result of `array_agg` over arrays.
 pub(in crate::func) fn accumulated(elem: S, rows: &[Datum]) -> Result<Datum> {
+    const MISMATCH: &str = "cannot accumulate arrays of different dimensionality";
     let array = |at| match array_at(rows, at) {
         None => Err(null_error("cannot accumulate null arrays")),
+        Some(array)
+            if array_at(rows, 0).is_some_and(|it| it.dimensions() != array.dimensions()) =>
+        {
+            Err(subscript_error(MISMATCH))
+        }
         Some(array) if array.items.is_empty() && at == 0 => {
             Err(subscript_error("cannot accumulate empty arrays"))
         }
         Some(array) => Ok(&**array),
     };
     let arrays: Vec<&ArrayValue> = (0..rows.len()).map(array).collect::<Result<_>>()?;
-    stacked(elem, &arrays, "cannot accumulate arrays of different dimensionality")
+    stacked(elem, &arrays, MISMATCH)
 }
 
 fn generate_subscripts(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
@@ -370,11 +384,6 @@ pub(super) const TABLE: &[Builtin] = &[
     }),
     Builtin::integer("cardinality", &[Arg::Arr], |_, a| {
         Ok(array_at(a, 0).map_or(Datum::Null, |it| length(it.items.len())))
-    }),
-    Builtin::added("array_ndims", &[Arg::Arr], S::Int4, |_, a| {
-        Ok(array_at(a, 0)
-            .filter(|it| !it.items.is_empty())
-            .map_or(Datum::Null, |it| length(it.dimensions().len())))
     }),
     Builtin::added("array_dims", &[Arg::Arr], S::Text, |_, a| {
         array_at(a, 0)

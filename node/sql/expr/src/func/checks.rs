@@ -4,7 +4,7 @@
 use crdb_value::{Datum, Decimal, Result, SqlType as S};
 
 use super::builtin::t::{NUM, TEXT};
-use super::builtin::{Arg, Builtin, array_at, check_length, decimal_at, length, str_at};
+use super::builtin::{Arg, Builtin, Origin, array_at, check_length, decimal_at, length, str_at};
 use crate::posix::Flags;
 use crate::{EvalCtx, like, posix};
 
@@ -62,20 +62,27 @@ fn nulls(args: &[Datum]) -> usize {
 
 pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("like_escape", &[TEXT, TEXT], S::Text, like_escape),
-    Builtin::new("similar_to_escape", &[TEXT], S::Text, similar_to_escape),
-    Builtin::new("similar_to_escape", &[TEXT, TEXT], S::Text, similar_to_escape),
-    Builtin::new("regexp_like", &[TEXT, TEXT], S::Bool, regexp_like),
-    Builtin::new("regexp_like", &[TEXT, TEXT, TEXT], S::Bool, regexp_like),
+    Builtin::new("similar_to_escape", &[TEXT], S::Text, similar_to_escape)
+        .origin(Origin::Cockroach),
+    Builtin::new("similar_to_escape", &[TEXT, TEXT], S::Text, similar_to_escape)
+        .origin(Origin::Cockroach),
+    Builtin::new("regexp_like", &[TEXT, TEXT], S::Bool, regexp_like).origin(Origin::Cockroach),
+    Builtin::new("regexp_like", &[TEXT, TEXT, TEXT], S::Bool, regexp_like)
+        .origin(Origin::Cockroach),
     Builtin::new("num_nulls", &[Arg::Any, Arg::Any], S::Int4, |_, a| Ok(length(nulls(a))))
         .variadic()
-        .non_strict(),
+        .non_strict()
+        .origin(Origin::Cockroach),
     Builtin::new("num_nonnulls", &[Arg::Any, Arg::Any], S::Int4, |_, a| {
         Ok(length(a.len() - nulls(a)))
     })
     .variadic()
-    .non_strict(),
+    .non_strict()
+    .origin(Origin::Cockroach),
     Builtin::new("array_ndims", &[Arg::Arr], S::Int4, |_, a| {
-        Ok(array_at(a, 0).filter(|it| !it.items.is_empty()).map_or(Datum::Null, |_| Datum::Int(1)))
+        Ok(array_at(a, 0)
+            .filter(|it| !it.items.is_empty())
+            .map_or(Datum::Null, |it| length(it.dimensions().len())))
     }),
     Builtin::new("scale", &[NUM], S::Int4, |_, a| {
         let number = decimal_at(a, 0);

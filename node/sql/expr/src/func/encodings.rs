@@ -13,13 +13,16 @@ const OTHERS: &str =
 enum Encoding {
     Utf8,
     Latin1,
+    /// `SQL_ASCII`, which is never converted.
+    Unspecified,
 }
 
 fn encoding(args: &[Datum], at: usize) -> Result<Encoding> {
     let name = str_at(args, at);
     let plain: String = name.chars().filter(char::is_ascii_alphanumeric).collect();
     match plain.to_ascii_lowercase().as_str() {
-        "utf8" | "unicode" | "sqlascii" => Ok(Encoding::Utf8),
+        "utf8" | "unicode" => Ok(Encoding::Utf8),
+        "sqlascii" => Ok(Encoding::Unspecified),
         "latin1" | "iso88591" => Ok(Encoding::Latin1),
         other if OTHERS.split(' ').any(|it| other.starts_with(it)) => {
             Err(SqlError::unsupported(format!("encoding \"{name}\""))
@@ -36,13 +39,23 @@ fn invalid_byte_error(encoding: &str, byte: u8) -> SqlError {
 
 fn decoded(bytes: &[u8], encoding: Encoding) -> Result<String> {
     match encoding {
-        Encoding::Utf8 if bytes.contains(&0) => Err(invalid_byte_error("UTF8", 0)),
+        Encoding::Utf8 | Encoding::Unspecified if bytes.contains(&0) => {
+            Err(invalid_byte_error("UTF8", 0))
+        }
         Encoding::Latin1 if bytes.contains(&0) => Err(invalid_byte_error("LATIN1", 0)),
-        Encoding::Utf8 => std::str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
-            invalid_byte_error("UTF8", bytes.get(error.valid_up_to()).copied().unwrap_or(0))
-        }),
+        Encoding::Utf8 | Encoding::Unspecified => {
+            std::str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
+                invalid_byte_error("UTF8", bytes.get(error.valid_up_to()).copied().unwrap_or(0))
+            })
+        }
         Encoding::Latin1 => Ok(bytes.iter().copied().map(char::from).collect()),
     }
+}
+
+/// Counts the characters of bytes, which must be valid in the encoding.
+fn character_count(bytes: &[u8], encoding: Encoding) -> Result<usize> {
+    let encoding = if let Encoding::Utf8 = encoding { encoding } else { Encoding::Latin1 };
+    Ok(decoded(bytes, encoding)?.chars().count())
 }
 
 fn encoded(text: &str, encoding: Encoding) -> Result<Datum> {
@@ -59,7 +72,7 @@ fn encoded(text: &str, encoding: Encoding) -> Result<Datum> {
         })
     };
     match encoding {
-        Encoding::Utf8 => bytes(text.as_bytes()),
+        Encoding::Utf8 | Encoding::Unspecified => bytes(text.as_bytes()),
         Encoding::Latin1 => bytes(text.chars().map(latin1).collect::<Result<Vec<u8>>>()?),
     }
 }
@@ -73,10 +86,15 @@ pub(super) const TABLE: &[Builtin] = &[
     }),
     Builtin::added("convert", &[BYTES, NAME, NAME], S::Bytea, |_, a| {
         let (from, to) = (encoding(a, 1)?, encoding(a, 2)?);
-        encoded(&decoded(bytes_at(a, 0), from)?, to)
+        match (from, to) {
+            (Encoding::Unspecified, _) | (_, Encoding::Unspecified) => {
+                character_count(bytes_at(a, 0), to).and_then(|_| bytes(bytes_at(a, 0)))
+            }
+            _ => encoded(&decoded(bytes_at(a, 0), from)?, to),
+        }
     }),
     Builtin::added("length", &[BYTES, NAME], S::Int4, |_, a| {
-        Ok(length(decoded(bytes_at(a, 0), encoding(a, 1)?)?.chars().count()))
+        character_count(bytes_at(a, 0), encoding(a, 1)?).map(length)
     }),
     Builtin::new("getdatabaseencoding", &[], S::Name, |_, _| Ok(Datum::text("UTF8"))),
     Builtin::new("pg_client_encoding", &[], S::Name, |c, _| {

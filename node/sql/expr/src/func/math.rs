@@ -53,6 +53,16 @@ fn logarithm(x: f64, f: fn(f64) -> f64) -> Result<Datum> {
     float(f(x))
 }
 
+fn decimal_log(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let (base, x) = (decimal_at(args, 0), decimal_at(args, 1));
+    // PostgreSQL's logarithm of infinity is infinity, even to a base of 1 or less.
+    let has_valid_base = matches!(base, Decimal::Finite(_)) && base > Decimal::zero();
+    if ctx.is_postgres() && has_valid_base && x == Decimal::PosInfinity {
+        return dec(x);
+    }
+    dec(transcendental::log(&base, &x)?)
+}
+
 fn decimal_log10(x: &Decimal) -> Result<Datum> {
     dec(transcendental::log(&Decimal::from(10i64), x)?)
 }
@@ -205,7 +215,7 @@ fn gcd(mut a: i64, mut b: i64) -> Option<i64> {
     a.checked_abs()
 }
 
-/// Like [`width_bucket`], computed exactly.
+/// Like [`width_bucket`], computed in numerics.
 fn decimal_width_bucket(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let ([x, low, high], count) = ([0, 1, 2].map(|at| decimal_at(args, at)), int_at(args, 3));
     // Stand-ins that compare as the values do give the errors and the outer buckets.
@@ -215,10 +225,26 @@ fn decimal_width_bucket(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     };
     match width_bucket(rank(&x), rank(&low), rank(&high), count)? {
         Datum::Int(inner) if (1..=count).contains(&inner) => {
-            let bucket = x.sub(&low)?.mul(&count.into())?.div_truncated(&high.sub(&low)?)?;
-            Ok(Datum::Int(bucket.to_i64().unwrap_or(0) + 1))
+            let bucket = x.sub(&low)?.mul(&count.into())?.div(&high.sub(&low)?)?;
+            let before = bucket.with_mode(0, RoundingMode::Floor).to_i64().unwrap_or(0);
+            check_int(before + 1, S::Int4).map(Datum::Int)
         }
         outer => Ok(outer),
+    }
+}
+
+fn float_width_bucket(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let ([x, low, high], count) = ([0, 1, 2].map(|at| float_at(args, at)), int_at(args, 3));
+    // PostgreSQL 15 multiplies first, which rounds differently at the bounds of a bucket.
+    let position = crdb_value::cast::int_to_float(count) * (x - low) / (high - low) + 1.0;
+    match width_bucket(x, low, high, count)? {
+        #[expect(clippy::cast_possible_truncation, reason = "lies between 1 and count + 1")]
+        Datum::Int(inner)
+            if ctx.is_postgres() && (1..=count).contains(&inner) && position.is_finite() =>
+        {
+            Ok(Datum::Int((position as i64).min(i32::MAX.into())))
+        }
+        bucket => Ok(bucket),
     }
 }
 
@@ -320,9 +346,7 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("ln", &[NUM], S::Numeric, |_, a| dec(transcendental::ln(&decimal_at(a, 0))?)),
     Builtin::new("log", &[NUM], S::Numeric, |_, a| decimal_log10(&decimal_at(a, 0))),
     Builtin::new("log10", &[NUM], S::Numeric, |_, a| decimal_log10(&decimal_at(a, 0))),
-    Builtin::new("log", &[NUM, NUM], S::Numeric, |_, a| {
-        dec(transcendental::log(&decimal_at(a, 0), &decimal_at(a, 1))?)
-    }),
+    Builtin::new("log", &[NUM, NUM], S::Numeric, decimal_log).by_semantics(),
     Builtin::new("power", &[FLOAT, FLOAT], S::Float8, float_power).by_semantics(),
     Builtin::new("power", &[NUM, NUM], S::Numeric, decimal_power).by_semantics(),
     Builtin::new("pow", &[FLOAT, FLOAT], S::Float8, float_power).by_semantics(),
@@ -343,10 +367,6 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::added("lcm", &[INT4; 2], S::Int4, int_lcm).typed(),
     Builtin::added("lcm", &[NUM; 2], S::Numeric, decimal_gcd::<true>),
     Builtin::added("factorial", &[INT8], S::Numeric, factorial),
-    Builtin::added("scale", &[NUM], S::Int4, |_, a| {
-        let x = decimal_at(a, 0);
-        Ok(min_scale(&x).map_or(Datum::Null, |_| Datum::Int(x.scale())))
-    }),
     Builtin::added("min_scale", &[NUM], S::Int4, |_, a| {
         Ok(min_scale(&decimal_at(a, 0)).map_or(Datum::Null, Datum::Int))
     }),
@@ -354,9 +374,8 @@ pub(super) const TABLE: &[Builtin] = &[
         let x = decimal_at(a, 0);
         dec(x.round(min_scale(&x).unwrap_or(0)))
     }),
-    Builtin::integer("width_bucket", &[FLOAT, FLOAT, FLOAT, INT], |_, a| {
-        width_bucket(float_at(a, 0), float_at(a, 1), float_at(a, 2), int_at(a, 3))
-    }),
+    Builtin::integer("width_bucket", &[FLOAT, FLOAT, FLOAT, INT], float_width_bucket)
+        .by_semantics(),
     Builtin::added("width_bucket", &[NUM, NUM, NUM, INT4], S::Int4, decimal_width_bucket),
     Builtin::new("random", &[], S::Float8, random).volatile(),
     Builtin::added("setseed", &[FLOAT], S::Void, set_seed).with_effects(),

@@ -1,5 +1,6 @@
 //! PostgreSQL's table of operators other than comparisons, and the choice from it.
 
+use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -39,17 +40,29 @@ fn like_bytes<const IS_NEGATED: bool>(_: &EvalCtx<'_>, args: &[Datum]) -> Result
     Ok(Datum::Bool(like::like(&text, &pattern, Some('\\'), false)? != IS_NEGATED))
 }
 
+fn text_order(args: &[Datum]) -> Ordering {
+    str_at(args, 0).cmp(str_at(args, 1))
+}
+
+fn unpadded_order(args: &[Datum]) -> Ordering {
+    str_at(args, 0).trim_end_matches(' ').cmp(str_at(args, 1).trim_end_matches(' '))
+}
+
 const OTHERS: &[Builtin] = &[
     Builtin::added("^@", &[TEXT; 2], S::Bool, |_, a| {
         Ok(Datum::Bool(str_at(a, 0).starts_with(str_at(a, 1))))
     }),
-    Builtin::added("~<~", &[TEXT; 2], S::Bool, |_, a| Ok(Datum::Bool(str_at(a, 0) < str_at(a, 1)))),
-    Builtin::added("~<=~", &[TEXT; 2], S::Bool, |_, a| {
-        Ok(Datum::Bool(str_at(a, 0) <= str_at(a, 1)))
+    Builtin::added("~<~", &[TEXT; 2], S::Bool, |_, a| Ok(Datum::Bool(text_order(a).is_lt()))),
+    Builtin::added("~<=~", &[TEXT; 2], S::Bool, |_, a| Ok(Datum::Bool(text_order(a).is_le()))),
+    Builtin::added("~>~", &[TEXT; 2], S::Bool, |_, a| Ok(Datum::Bool(text_order(a).is_gt()))),
+    Builtin::added("~>=~", &[TEXT; 2], S::Bool, |_, a| Ok(Datum::Bool(text_order(a).is_ge()))),
+    Builtin::added("~<~", &[BPCHAR; 2], S::Bool, |_, a| Ok(Datum::Bool(unpadded_order(a).is_lt()))),
+    Builtin::added("~<=~", &[BPCHAR; 2], S::Bool, |_, a| {
+        Ok(Datum::Bool(unpadded_order(a).is_le()))
     }),
-    Builtin::added("~>~", &[TEXT; 2], S::Bool, |_, a| Ok(Datum::Bool(str_at(a, 0) > str_at(a, 1)))),
-    Builtin::added("~>=~", &[TEXT; 2], S::Bool, |_, a| {
-        Ok(Datum::Bool(str_at(a, 0) >= str_at(a, 1)))
+    Builtin::added("~>~", &[BPCHAR; 2], S::Bool, |_, a| Ok(Datum::Bool(unpadded_order(a).is_gt()))),
+    Builtin::added("~>=~", &[BPCHAR; 2], S::Bool, |_, a| {
+        Ok(Datum::Bool(unpadded_order(a).is_ge()))
     }),
     Builtin::added("~~", &[BYTES; 2], S::Bool, like_bytes::<false>),
     Builtin::added("!~~", &[BYTES; 2], S::Bool, like_bytes::<true>),

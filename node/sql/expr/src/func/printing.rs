@@ -15,6 +15,16 @@ fn shown(ctx: &EvalCtx<'_>, args: &[Datum], at: usize) -> Option<String> {
     Some(value.to_text(ctx.binding.arg(at), &ctx.format()))
 }
 
+/// Quotes a name if necessary. PostgreSQL also quotes a `$`, but not CockroachDB's reserved words.
+fn identifier(ctx: &EvalCtx<'_>, name: &str) -> String {
+    match quote_ident(name) {
+        quoted if !ctx.is_postgres() => quoted,
+        _ if matches!(name, "index" | "nothing") => name.to_owned(),
+        plain if plain == name && name.contains('$') => format!("\"{name}\""),
+        quoted => quoted,
+    }
+}
+
 fn concat(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     text((0..args.len()).filter_map(|at| shown(ctx, args, at)).collect::<String>())
 }
@@ -105,7 +115,7 @@ impl Template<'_> {
             None => width.unwrap_or(0),
         };
         let shown = match (kind, self.take(ctx, args, position)?) {
-            ('I', Some(value)) => quote_ident(&value),
+            ('I', Some(value)) => identifier(ctx, &value),
             ('I', None) => {
                 let message = "null values cannot be formatted as an SQL identifier";
                 return Err(SqlError::new(SqlState::NULL_NOT_ALLOWED, message));
@@ -190,7 +200,8 @@ pub(super) const TABLE: &[Builtin] = &[
     printer("format", &[TEXT], format).origin(Origin::Added),
     printer("array_to_string", &[Arg::Arr, TEXT], array_to_string),
     printer("array_to_string", &[Arg::Arr, TEXT, TEXT], array_to_string),
-    Builtin::new("quote_ident", &[TEXT], S::Text, |_, a| text(quote_ident(str_at(a, 0)))),
+    Builtin::new("quote_ident", &[TEXT], S::Text, |c, a| text(identifier(c, str_at(a, 0))))
+        .by_semantics(),
     Builtin::new("quote_literal", &[TEXT], S::Text, quote_value),
     Builtin::added("quote_literal", &[Arg::Elem], S::Text, quote_value)
         .typed()

@@ -26,10 +26,9 @@ fn single_search<'a>(
     args: &'a [Datum],
     flags: &str,
 ) -> Result<Search<'a>> {
-    let search = search(ctx, args, flags)?;
     match flags.contains('g') {
         true => Err(invalid(format!("{name}() does not support the \"global\" option"))),
-        false => Ok(search),
+        false => search(ctx, args, flags),
     }
 }
 

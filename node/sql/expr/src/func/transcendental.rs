@@ -31,6 +31,9 @@ pub(super) fn ln(x: &Decimal) -> Result<Decimal> {
 
 /// Returns the logarithm of `x` to `base`.
 pub(super) fn log(base: &Decimal, x: &Decimal) -> Result<Decimal> {
+    if *base == Decimal::NaN || *x == Decimal::NaN {
+        return Ok(Decimal::NaN);
+    }
     let (Some(b), Some(a)) = (&check_positive(base)?, &check_positive(x)?) else {
         return ln(x)?.div(&ln(base)?);
     };
@@ -59,11 +62,18 @@ pub(super) fn sqrt(x: &BigDecimal, scale: i64) -> Decimal {
 /// Returns `x` to the power of `y`.
 pub(super) fn power(x: &Decimal, y: &Decimal, semantics: Semantics) -> Result<Decimal> {
     let (Decimal::Finite(base), Decimal::Finite(exponent)) = (x, y) else {
+        let exponent_class =
+            if let Decimal::Finite(it) = y { Some(class_of(&it.to_big())) } else { None };
         // A finite operand only counts by its sign and its side of 1, which a float may lose.
         let [x, y] = [x, y].map(|it| match (it, it.to_f64()) {
             (Decimal::Finite(_), float) if float.is_infinite() => f64::MAX.copysign(float),
             (_, float) => float,
         });
+        // A float also loses the fraction and the parity of a large exponent.
+        let y = match exponent_class {
+            Some(size) if y != 0.0 => f64::copysign(size, y),
+            _ => y,
+        };
         return Decimal::from_f64(math::power(x, y, Semantics::Cockroach)? + 0.0);
     };
     let (base, exponent) = (&*base.to_big(), &*exponent.to_big());
@@ -73,6 +83,9 @@ pub(super) fn power(x: &Decimal, y: &Decimal, semantics: Semantics) -> Result<De
     let is_small = semantics.is_postgres() && exponent.is_integer() && exponent.to_i32().is_some();
     let scale_for =
         |weight| if is_small { result_scale(0.0, &[x]) } else { result_scale(weight, &[x, y]) };
+    if base.is_zero() && semantics.is_postgres() && !is_small {
+        return Ok(Decimal::zero().round(SIGNIFICANT_DIGITS));
+    }
     if base.is_zero() || exponent.is_zero() {
         return Ok(Decimal::from(i64::from(exponent.is_zero())).round(scale_for(0.0)));
     }
@@ -87,6 +100,15 @@ pub(super) fn power(x: &Decimal, y: &Decimal, semantics: Semantics) -> Result<De
     };
     let odd = base.is_negative() && to_fixed(exponent, 0).bit(0);
     Ok(if odd { result.neg() } else { result })
+}
+
+/// Returns a small number that is a fraction, odd or even like `x`.
+fn class_of(x: &BigDecimal) -> f64 {
+    match (x.is_integer(), to_fixed(x, 0).bit(0)) {
+        (false, _) => 0.5,
+        (true, true) => 1.0,
+        (true, false) => 2.0,
+    }
 }
 
 /// Computes an integer power exactly if it is short enough. A series could round a tie wrongly.

@@ -1,7 +1,9 @@
 //! The running state of an aggregate.
 
+use std::cmp::Ordering;
+
 use crdb_value::cast::{int_to_float, round_float4};
-use crdb_value::{Datum, Decimal, Interval, Result, SqlType as S};
+use crdb_value::{Datum, Decimal, Interval, Result, Semantics, SqlType as S};
 
 use super::collections;
 use super::kind::{AggKind, Hypothetical, Regression};
@@ -100,7 +102,12 @@ impl Accumulator {
             _ if value.is_null() => return Ok(()),
             AggKind::Regression(_) => {
                 let [Datum::Float(y), Datum::Float(x)] = args else { return Ok(()) };
-                return self.moments.get_or_insert_default().add(*x, *y);
+                let moments = self.moments.get_or_insert_default();
+                return match self.kind {
+                    // A count does not overflow with its values.
+                    AggKind::Regression(Regression::Count) => moments.add(0.0, 0.0),
+                    _ => moments.add(*x, *y),
+                };
             }
             _ => {}
         }
@@ -124,8 +131,8 @@ impl Accumulator {
             }
             AggKind::Count => {}
             _ if self.value.is_null() => self.value = value.clone(),
-            AggKind::Min(semantics) if value.compare(&self.value, semantics).is_ge() => {}
-            AggKind::Max(semantics) if value.compare(&self.value, semantics).is_le() => {}
+            AggKind::Min(semantics) if self.order_of(value, semantics).is_ge() => {}
+            AggKind::Max(semantics) if self.order_of(value, semantics).is_le() => {}
             AggKind::BoolAnd if value.as_bool() == Some(true) => {}
             AggKind::BoolOr if value.as_bool() != Some(true) => {}
             AggKind::BitAnd => self.combine_bits(value, "AND", |a, b| a & b)?,
@@ -134,6 +141,16 @@ impl Accumulator {
             _ => self.value = value.clone(),
         }
         Ok(())
+    }
+
+    /// Compares a value with the extreme so far. The padding of a `char(n)` does not count.
+    fn order_of(&self, value: &Datum, semantics: Semantics) -> Ordering {
+        match (value, &self.value) {
+            (Datum::Text(new), Datum::Text(old)) if self.arg == S::Bpchar => {
+                new.trim_end_matches(' ').cmp(old.trim_end_matches(' '))
+            }
+            (new, old) => new.compare(old, semantics),
+        }
     }
 
     fn combine_bits(&mut self, value: &Datum, name: &str, f: fn(i64, i64) -> i64) -> Result<()> {
@@ -191,7 +208,9 @@ impl Accumulator {
         match value {
             Datum::Int(v) => self.int_sum += i128::from(*v),
             Datum::Float(v) => {
-                let sum = self.float_sum + v;
+                // A sum starts with its first value, which may be a negative zero.
+                let is_first = self.count == 1 && self.kind != AggKind::Avg;
+                let sum = if is_first { *v } else { self.float_sum + v };
                 let sum = if self.kind == AggKind::SumReal { round_float4(sum) } else { sum };
                 self.float_sum = finite(sum, self.float_sum.abs().max(v.abs()))?;
             }

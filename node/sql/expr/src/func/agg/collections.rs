@@ -25,7 +25,9 @@ pub(super) fn add(
     };
     let format = ctx.env.format.under(semantics);
     if args.len() == 2 {
-        items.push(Datum::text(to_key(&format, first, S::Text)?));
+        // The analyzer casts the keys to text whose form does not follow from their value.
+        let key_type = if let Datum::Inet(_) = first { S::Inet } else { S::Text };
+        items.push(Datum::text(to_key(&format, first, key_type)?));
     }
     items.push(match result {
         S::Json => Datum::text(to_json_text(&format, last, ty, ",")),

@@ -260,7 +260,18 @@ pub fn resolve(name: &str, args: &[S], dialect: Dialect) -> Result<Resolved> {
         (resolved.map_err(|why| call_error(why, name, args))?, semantics_of(dialect));
     match &mut resolved.kind {
         AggKind::Min(it) | AggKind::Max(it) => *it = semantics.for_order_of(resolved.result),
-        AggKind::JsonAgg(it) | AggKind::JsonObjectAgg(it) => *it = semantics,
+        AggKind::JsonAgg(it) => *it = semantics,
+        AggKind::JsonObjectAgg(it) => {
+            *it = semantics;
+            // The accumulator does not know the type of the keys, without which it would misprint
+            // these.
+            let is_ambiguous = |ty: &&mut S| {
+                matches!(**ty, S::Float4 | S::Cidr) || ty.is_oid() || ty.is_mac_address()
+            };
+            if let Some(key) = resolved.args.first_mut().filter(is_ambiguous) {
+                *key = S::Text;
+            }
+        }
         _ => {}
     }
     Ok(resolved)

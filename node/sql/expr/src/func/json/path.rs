@@ -59,6 +59,15 @@ pub(super) fn edit(value: &Json, steps: &[Datum], edit: Edit<'_>) -> Result<Datu
             Edit::Set { .. } | Edit::Insert { .. } => "cannot set path in scalar",
         }));
     }
+    let is_empty = match value {
+        Json::Array(items) => items.is_empty(),
+        Json::Object(map) => map.is_empty(),
+        _ => false,
+    };
+    // PostgreSQL does not check the path if there is nothing to change.
+    if is_empty && matches!(edit, Edit::Remove | Edit::Set { create: false, .. }) {
+        return Ok(Datum::json(value.clone()));
+    }
     let mut edited = value.clone();
     let mut here = Some(&mut edited);
     for (number, step) in (1..).zip(steps) {

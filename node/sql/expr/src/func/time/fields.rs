@@ -196,6 +196,19 @@ fn extract(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 
 fn date_part(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let is_of_day = matches!(args.get(1), Some(Datum::Time(_)));
+    match args.get(1) {
+        Some(Datum::Date(DATE_INFINITY | DATE_NEG_INFINITY)) => {}
+        Some(Datum::Date(_)) => checked(Some(micros_at(args, 1))).map(drop)?,
+        // PostgreSQL adds the fields as floats, and so rounds after each.
+        Some(Datum::Interval(it))
+            if ctx.is_postgres() && datetime::unit(str_at(args, 0)) == Some(Unit::Epoch) =>
+        {
+            let [years, months, days] = [it.months / 12, it.months % 12, it.days].map(f64::from);
+            let seconds = int_to_float(it.micros) / 1e6 + years * 31_557_600.0;
+            return Ok(Datum::Float(seconds + months * 2_592_000.0 + days * 86_400.0));
+        }
+        _ => {}
+    }
     Ok(Datum::Float(match field(ctx, args, true)? {
         Field::Whole(value) => int_to_float(value),
         // PostgreSQL adds the fraction to the whole seconds, which rounds twice.
