@@ -75,6 +75,15 @@ ALTER TABLE app.altered ADD twice INT GENERATED ALWAYS AS (n * 2) STORED;
 ALTER TABLE app.altered DROP gone, ADD filled TEXT NOT NULL DEFAULT 'old';
 INSERT INTO app.altered (id, n, feeling, filled) VALUES (3, 5, 'happy', 'new');
 CREATE VIEW app.viewed AS SELECT id, twice, filled FROM app.altered WHERE feeling > 'sad';
+SET dialect = postgresql15;
+CREATE TABLE app.typed (tags TEXT[] PRIMARY KEY, doc JSONB UNIQUE, raw JSON, address INET, mac MACADDR, flags BIT(3), at TIMETZ,
+    span INTERVAL DAY, grid INT[][], first TEXT GENERATED ALWAYS AS (substring(tags[1] FROM 'a|ab')) STORED);
+CREATE INDEX by_address ON app.typed (address, flags, at);
+INSERT INTO app.typed VALUES ('{abc}', '{"zz": 1, "b": [1.50]}', '{"z":1, "a":2}', '10.1.2.3/8', '08:00:2b:01:02:03', B'101',
+    '12:00-02', '1 day 2 hours', '{{1,2},{3,4}}');
+CREATE VIEW app.counted AS SELECT 7 / 2 AS half, raw -> 'z' AS z FROM app.typed;
+CREATE MATERIALIZED VIEW app.kept AS SELECT tags, first FROM app.typed;
+RESET dialect;
 COMMENT ON TABLE app.altered IS 'A comment';
 RESET database;
 SET CLUSTER SETTING cluster.managed_settings = 'server.time_until_store_dead';

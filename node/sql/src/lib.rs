@@ -70,7 +70,7 @@ pub use crdb_sql_schema::{ConformanceReport, Login, SchemaChanger, ZoneAuthor, Z
 pub use crdb_sqlfront::ast::SystemPrivilege;
 pub use crdb_value::{
     ArrayValue, Category, Datum, Decimal, ErrorFields, FormatSettings, Interval, Json,
-    RelationNames, Result, Row, SqlError, SqlState, SqlType, TypeSpec,
+    RelationNames, Result, Row, Semantics, SqlError, SqlState, SqlType, TypeSpec,
 };
 pub use node::SqlNode;
 pub use session::{

@@ -14,8 +14,10 @@ use crdb_rocks::{RocksEngine, RocksOptions};
 use crdb_server::store_file::{Bootstrap, StoreDir, StoreIdent, StoreMembership};
 use crdb_settings::Version;
 use crdb_sql::catalog::collation::Locale;
+use crdb_sql::catalog::encoding::{encode_datum, encode_key_datum, is_key_type};
 use crdb_sql::catalog::regions::{Region, RegionState, Regions, SuperRegion};
 use crdb_sql::catalog::{DatabaseDesc, DescState};
+use crdb_sql::{Datum, FormatSettings, Semantics, SqlType};
 use crdb_storage::{Family, Op, WriteBatch, lock, mvcc};
 
 use super::rules::Form;
@@ -50,6 +52,7 @@ pub(crate) fn forms() -> Vec<Form> {
         records(),
         regions(),
         locale(),
+        values(),
         settings(),
         store_file(),
         rocksdb(),
@@ -177,6 +180,34 @@ fn records() -> Vec<Form> {
     let states = [DescState::Public, DescState::Offline, DescState::Dropping];
     [&memberships.map(liveness)[..], &states.map(database), &[Form::bytes("read summary", summary)]]
         .concat()
+}
+
+/// The values and keys of the types of 0.2, and the keys of arrays and `jsonb`.
+fn values() -> Vec<Form> {
+    let samples = [
+        (SqlType::TimeTz, "12:34:56.789-02:30"),
+        (SqlType::Inet, "10.1.2.3/8"),
+        (SqlType::Cidr, "2001:db8::/32"),
+        (SqlType::MacAddr, "08:00:2b:01:02:03"),
+        (SqlType::Varbit, "101100111"),
+        (SqlType::Json, r#"{"z": 1, "a" : 2}"#),
+        (SqlType::JsonPath, "strict $.a[1]"),
+        (SqlType::Jsonb, r#"{"zz": [1.50, "x", true], "aaa": null}"#),
+        (SqlType::Array(&SqlType::Text), r#"{a,NULL,""}"#),
+        (SqlType::Array(&SqlType::Int4), "[0:1][1:2]={{1,2},{3,NULL}}"),
+    ];
+    let settings = FormatSettings::default();
+    let mut forms = Vec::new();
+    for (ty, text) in samples {
+        let value = Datum::decode_text(ty, text, &settings.under(Semantics::Postgres)).unwrap();
+        forms.push(Form::bytes(format!("value of {}", ty.pg_name()), encode_datum(&value)));
+        if is_key_type(ty) {
+            let mut key = Vec::new();
+            encode_key_datum(&mut key, &value, false);
+            forms.push(Form::bytes(format!("key of {}", ty.pg_name()), key));
+        }
+    }
+    forms.into_iter().map(|it| Form { comment: "Version::V0_2".to_owned(), ..it }).collect()
 }
 
 /// The regions of a database, and the liveness record that lets a region serve in isolation.
