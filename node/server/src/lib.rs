@@ -24,6 +24,9 @@
 //! | `limits` | all limits of a node |
 //! | `http`, [`metrics`] | health checks, Prometheus metrics and the routes of the console |
 
+// The check that the future of a session is `Send` goes deeper than the default of 128.
+#![recursion_limit = "256"]
+
 pub mod address;
 mod backup_gauges;
 mod clock;
