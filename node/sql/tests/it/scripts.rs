@@ -27,6 +27,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "comments",
     "conflicts",
     "dialect",
+    "dialect_results",
     "dump",
     "evaluation_counts",
     "extensions",
@@ -39,6 +40,9 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "materialized_views",
     "named_objects_and_ddl",
     "nested_statements",
+    "postgres_expressions",
+    "postgres_order",
+    "postgres_types",
     "privilege_escapes",
     "privileges",
     "pushdown",
@@ -51,6 +55,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "schemas",
     "sequences",
     "show_elements",
+    "stored_dialects",
     "table_sources",
     "temporary_tables",
     "subquery_plans",
@@ -127,6 +132,7 @@ scripts! {
     privileges psql records recursion reflection rewrites roles row_changes row_sources sequences sets
     settings
     comments dump extensions catalogs_15
+    comments dump extensions
     dialect_results postgres_expressions postgres_order postgres_types stored_dialects
     schemas table_sources temporary_tables
     enums views view_dependencies view_privileges materialized_views

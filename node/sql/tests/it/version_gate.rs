@@ -99,10 +99,89 @@ fn a_long_list_of_rows_is_stored_only_after_the_finalization() {
     }
 }
 
+/// Checks that each statement fails before the finalization, and succeeds after it.
+fn check_gated(setup: &str, statements: &[&str]) {
+    let cluster = Cluster::new(1);
+    cluster.set_version(Version::SCALE);
+    let mut session = cluster.session(0);
+    must(&mut session, setup);
+    for sql in statements {
+        assert_eq!(code(&mut session, sql), "55000", "{sql}");
+    }
+    cluster.set_version(Version::V0_2);
+    for sql in statements {
+        must(&mut session, sql);
+    }
+}
+
+#[test]
+fn a_new_dialect_is_chosen_only_after_the_finalization() {
+    check_gated(
+        "SET dialect = postgresql; SET dialect = cockroachdb",
+        &[
+            "CREATE TABLE marked (n int4 CHECK (crdb_internal.postgresql15(n > 0)))",
+            "ALTER DATABASE defaultdb SET dialect = postgresql15",
+            "SET CLUSTER SETTING sql.defaults.dialect = 'postgresql15'",
+            "SELECT set_config('dialect', 'postgresql15', false)",
+            "SET dialect = postgresql15",
+        ],
+    );
+}
+
+#[test]
+fn a_column_has_a_new_type_only_after_the_finalization() {
+    for ty in ["timetz", "inet", "cidr", "bit(3)", "varbit", "jsonpath", "inet[]"] {
+        check_gated(
+            "CREATE TABLE t (k int PRIMARY KEY, s text)",
+            &[
+                &format!("CREATE TABLE u (v {ty})"),
+                &format!("CREATE TABLE w AS SELECT NULL::{ty} AS v"),
+                &format!("CREATE VIEW x AS SELECT NULL::{ty} AS v"),
+                &format!("ALTER TABLE t ADD v {ty}"),
+                &format!("ALTER TABLE t ALTER s TYPE {ty} USING NULL"),
+            ],
+        );
+    }
+}
+
+#[test]
+fn arrays_and_jsonb_are_keys_only_after_the_finalization() {
+    for ty in ["int[]", "jsonb"] {
+        check_gated(
+            &format!("CREATE TABLE t (k int PRIMARY KEY, v {ty} NOT NULL, s text UNIQUE)"),
+            &[
+                &format!("CREATE TABLE u (v {ty} PRIMARY KEY)"),
+                &format!("CREATE TABLE w (v {ty} UNIQUE)"),
+                &format!("ALTER TABLE t ALTER s TYPE {ty} USING NULL"),
+                "CREATE INDEX ON t (v)",
+                "CREATE INDEX ON t (coalesce(v, v))",
+                "ALTER TABLE t ALTER PRIMARY KEY USING COLUMNS (v)",
+            ],
+        );
+    }
+}
+
+#[test]
+fn an_array_of_two_dimensions_is_written_only_after_the_finalization() {
+    check_gated(
+        "CREATE TABLE t (k int PRIMARY KEY, a int[], s text);
+         INSERT INTO t VALUES (1, '{1}', '{{1}}')",
+        &[
+            "INSERT INTO t VALUES (2, '{{1,2},{3,4}}')",
+            "UPSERT INTO t VALUES (3, ARRAY[ARRAY[1]])",
+            "UPDATE t SET a[0] = 1 WHERE k = 1",
+            "CREATE TABLE u AS SELECT '{{1}}'::int[] AS a",
+            "ALTER TABLE t ADD b int[] DEFAULT '{{1}}'",
+            "ALTER TABLE t ALTER s TYPE int[] USING s::int[]",
+        ],
+    );
+}
+
 #[test]
 fn expressions_are_printed_as_the_earlier_release_parses_them() {
     for (given, printed) in [
         (r#"s::text COLLATE "C""#, r#"(s::text) COLLATE "C""#),
+        ("(a[1:2])[1:1]", "(a[1:2])[1:1]"),
         ("trim + exists", r#""trim" + "exists""#),
     ] {
         assert_eq!(crdb_sqlfront::parse_expression(given).unwrap().to_string(), printed);
