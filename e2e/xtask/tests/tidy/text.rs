@@ -134,6 +134,7 @@ const GOES_ON: &[&str] = &[
     "node/kv/src/range_lookup.rs",
     "node/kv/src/scripts/",
     "node/kv/src/txn/buffer.rs",
+    "node/kv/src/txn/presence.rs",
     "node/kv/src/txn/read.rs",
     "node/kv/src/txn/tests/",
     "node/sql/runtime/src/export_cursor.rs",

@@ -4,6 +4,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use crdb_jsonpath::JsonPath;
 use crdb_keys::NodeId;
 use crdb_keys::hlc::Clock;
 use crdb_settings::Dialect;
@@ -16,9 +17,13 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::Vars;
-use super::func::json::canonical_path;
 
 const NODE_USER: &str = "node";
+
+/// Returns the text that a value of type `jsonpath` holds.
+fn canonical_path(text: &str) -> Result<String> {
+    Ok(JsonPath::parse(text)?.to_string())
+}
 
 /// The evaluation environment of one session.
 #[derive(Clone)]

@@ -210,7 +210,7 @@ impl AdvisoryLocks {
     }
 
     /// Lists the locks that the session holds or waits for.
-    pub(crate) fn list(&self) -> Vec<AdvisoryLock> {
+    pub fn list(&self) -> Vec<AdvisoryLock> {
         let state = self.0.lock();
         let lock = |key: &Key, shared, granted| AdvisoryLock { key: key.clone(), shared, granted };
         let held = state.held.iter().filter(|(_, it)| !it.is_unused() && !it.txn.is_aborted());

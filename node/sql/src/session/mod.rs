@@ -213,7 +213,9 @@ impl Session {
             rights_catalog: None,
             audit: audit_state::SessionAudit::default(),
         };
-        session.registration.set_advisory_locks(&session.info.effects.locks);
+        let locks = Arc::downgrade(&session.info.effects.locks);
+        let list = move || locks.upgrade().map(|it| it.list()).unwrap_or_default();
+        session.registration.set_advisory_locks(list);
         session.apply_variables()?;
         for (name, value) in &args.settings {
             session.set_variable(&name.to_ascii_lowercase(), value)?;

@@ -1,14 +1,13 @@
 //! The columns that tables of `pg_catalog` have only with the catalogs of PostgreSQL 15. They
 //! follow the columns of all dialects, so that `SELECT *` in the others does not change.
 
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 use crdb_settings::Dialect;
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::system_names::PG_CATALOG;
 use crdb_value::{Datum, Row, SqlType as S};
 
-use super::registry;
 use super::virtual_table::{VirtualTable, int, oid, text};
 
 type Column = (&'static str, S);
@@ -119,13 +118,7 @@ const ADDITIONS: &[Addition] = &[
 ];
 
 /// All columns of each table of [`ADDITIONS`].
-static COLUMNS: LazyLock<Vec<Vec<Column>>> = LazyLock::new(|| {
-    let all = |addition: &Addition| {
-        let table = registry::all().find(|it| addition.extends(it));
-        [table.map_or(&[][..], |it| it.columns), addition.columns].concat()
-    };
-    ADDITIONS.iter().map(all).collect()
-});
+static COLUMNS: [OnceLock<Vec<Column>>; ADDITIONS.len()] = [const { OnceLock::new() }; _];
 
 impl Addition {
     fn extends(&self, table: &VirtualTable) -> bool {
@@ -138,8 +131,9 @@ pub(super) fn columns(dialect: Dialect, table: &VirtualTable) -> &'static [Colum
     if !dialect.rules().has_version_15_catalogs {
         return table.columns;
     }
-    let at = ADDITIONS.iter().position(|it| it.extends(table));
-    at.and_then(|at| COLUMNS.get(at)).map_or(table.columns, Vec::as_slice)
+    let found = ADDITIONS.iter().zip(&COLUMNS).find(|(it, _)| it.extends(table));
+    found
+        .map_or(table.columns, |(it, all)| all.get_or_init(|| [table.columns, it.columns].concat()))
 }
 
 /// Appends the values of the further columns to the rows of a table.

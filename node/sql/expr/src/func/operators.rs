@@ -28,7 +28,7 @@ pub struct Operator {
 }
 
 /// A chosen operator, with the types of its operands and its result.
-pub struct Chosen {
+pub struct ResolvedOperator {
     pub operator: &'static Operator,
     pub args: Vec<S>,
     pub result: S,
@@ -165,7 +165,7 @@ pub fn choose(
     name: &str,
     given: &[S],
     dialect: Dialect,
-) -> std::result::Result<Chosen, NoOverload> {
+) -> std::result::Result<ResolvedOperator, NoOverload> {
     let is_postgres = dialect.rules().has_postgres_overloads;
     let named = BY_NAME.get(name).into_iter().flatten();
     let named = Vec::from_iter(named.filter(|it| is_postgres || it.function.is_some()));
@@ -183,5 +183,5 @@ pub fn choose(
         overload::choose_narrowing(&params, same)
     }?;
     let operator = *named.get(choice.at).ok_or(NoOverload::Undefined)?;
-    Ok(Chosen { operator, result: choice.result(operator.ret), args: choice.args })
+    Ok(ResolvedOperator { operator, result: choice.result(operator.ret), args: choice.args })
 }

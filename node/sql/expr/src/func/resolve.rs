@@ -127,7 +127,7 @@ fn choose_released(call: Call<'_>) -> std::result::Result<Resolved, NoOverload> 
         let is_excluded = match (name, given, resolved.result) {
             // An integer or a literal would prefer the float overload, but is rounded as a numeric.
             ("round", [value, _], SqlType::Float8) => !value.is_float(),
-            // A literal would prefer CockroachDB's overload, which PostgreSQL's programs never mean.
+            // A literal would prefer CockroachDB's overload, but means PostgreSQL's.
             ("sha256", [SqlType::Unknown], SqlType::Text) => {
                 call.dialect.rules().has_postgres_catalogs && !call.keeps_released_results
             }

@@ -1,7 +1,7 @@
 //! The state of the session and the node that the analyzer reads.
 
 use crdb_allocator::StoreInfo;
-use crdb_settings::{Dialect, Settings};
+use crdb_settings::{CLUSTER_VERSION, Dialect, Settings, Version};
 use crdb_sql_catalog::VirtualDesc;
 use crdb_sql_catalog::limits::Limits;
 use crdb_sql_expr::Env;
@@ -30,6 +30,11 @@ pub struct AnalysisContext<'a> {
     /// The cluster's stores, whose localities decide which partitions are local.
     pub stores: &'a ListStores,
     pub interrupt: &'a Interrupt,
+}
+
+/// Whether all nodes know release 0.2.
+pub(super) fn is_finalized(info: AnalysisContext<'_>) -> bool {
+    info.settings.get(CLUSTER_VERSION) >= Version::V0_2
 }
 
 /// A function that returns the cluster's stores.

@@ -14,7 +14,7 @@ use crdb_value::{FormatSettings, Result, Semantics, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::context::AnalysisContext;
-use super::version_gate::is_finalized;
+use super::context::is_finalized;
 
 /// Whether an expression has an operation whose result in release 0.1-10 may be wrong.
 fn has_correction(e: &ast::Expr) -> bool {

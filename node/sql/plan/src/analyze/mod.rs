@@ -69,7 +69,7 @@ mod write;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use self::version_gate::is_finalized;
+use self::context::is_finalized;
 pub use alter::{
     TableDraft, draft_alteration, not_valid_error, rename_index, undefined_constraint,
     validate_constraint,

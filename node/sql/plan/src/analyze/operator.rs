@@ -4,7 +4,7 @@
 //! release 0.1-10 first, by CockroachDB's rules.
 
 use crdb_sql_expr::FuncRef;
-use crdb_sql_expr::func::operators::{self, Chosen};
+use crdb_sql_expr::func::operators::{self, ResolvedOperator};
 use crdb_sql_expr::func::overload::NoOverload;
 use crdb_sql_expr::func::syntax::{BIT_NOT, negation};
 use crdb_sql_expr::func::{BinaryFn, Resolved, Source, op};
@@ -48,7 +48,12 @@ fn operator_error(why: NoOverload, name: &str, types: &[SqlType], pos: ast::Pos)
 
 impl Analyzer<'_> {
     /// Chooses from PostgreSQL's operators.
-    fn choose_operator(&self, name: &str, types: &[SqlType], pos: ast::Pos) -> Result<Chosen> {
+    fn choose_operator(
+        &self,
+        name: &str,
+        types: &[SqlType],
+        pos: ast::Pos,
+    ) -> Result<ResolvedOperator> {
         operators::choose(name, types, self.dialect).map_err(|why| {
             let why = if self.has_postgres_overloads() { why } else { NoOverload::Undefined };
             operator_error(why, name, types, pos)
@@ -58,7 +63,7 @@ impl Analyzer<'_> {
     /// Calls the function of an operator that has one, or else returns the coerced operands.
     fn apply_chosen(
         &mut self,
-        chosen: &Chosen,
+        chosen: &ResolvedOperator,
         operands: Vec<Typed>,
     ) -> Result<std::result::Result<Typed, Vec<Typed>>> {
         if let Some(entry) = chosen.operator.function {

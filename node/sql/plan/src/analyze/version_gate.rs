@@ -11,7 +11,6 @@ use crdb_value::system_names::CRDB_INTERNAL;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
-use super::context::AnalysisContext;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Scope, ScopeColumn};
 
@@ -24,11 +23,6 @@ const VIRTUAL_TABLES: &[&str] =
 const VIRTUAL_COLUMN: (&str, &str) = (CRDB_INTERNAL, "notices");
 /// The longest list of rows that 0.1-10 is known to analyze. A longer one can overflow its stack.
 const ROW_LIST_MAX: usize = 1000;
-
-/// Whether all nodes know release 0.2.
-pub(super) fn is_finalized(info: AnalysisContext<'_>) -> bool {
-    info.settings.get(CLUSTER_VERSION) >= Version::V0_2
-}
 
 /// Returns the text of a string constant.
 fn literal(value: &Typed) -> Option<&str> {

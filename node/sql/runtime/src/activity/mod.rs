@@ -31,14 +31,14 @@ use crdb_keys::NodeId;
 use crdb_proto::admin::NodeStatus;
 use crdb_proto::kv::{RangeDescriptor, TxnMeta};
 use crdb_proto::peer::{
-    CatalogUsersQuery, InspectQuery, Inspection, SqlSession, SqlStatement, SqlTransaction,
+    AdvisoryLock, CatalogUsersQuery, InspectQuery, Inspection, SqlSession, SqlStatement,
+    SqlTransaction,
 };
 use crdb_sqlfront::Parsed;
 pub use flag::{CancelFlag, WriteFlag};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::advisory::AdvisoryLocks;
 use crate::memory::{NodeMemory, SessionMemory};
 
 /// The interface to the SQL layers of the other nodes.
@@ -155,7 +155,7 @@ struct State {
     txn: Option<TxnState>,
     txns_executed: u64,
     awaited: Weak<AwaitedChanges>,
-    advisory_locks: Weak<AdvisoryLocks>,
+    advisory_locks: Option<Box<dyn Fn() -> Vec<AdvisoryLock> + Send + Sync>>,
 }
 
 /// A transaction, and the tables for whose online schema changes it waits.
@@ -401,9 +401,9 @@ impl SessionGuard {
         Arc::clone(&self.entry.memory)
     }
 
-    /// Lists the session's advisory locks with it.
-    pub fn set_advisory_locks(&self, locks: &Arc<AdvisoryLocks>) {
-        self.entry.state.lock().advisory_locks = Arc::downgrade(locks);
+    /// Sets the function that lists the session's advisory locks.
+    pub fn set_advisory_locks(&self, list: impl Fn() -> Vec<AdvisoryLock> + Send + Sync + 'static) {
+        self.entry.state.lock().advisory_locks = Some(Box::new(list));
     }
 
     /// Updates the listed application name and database.
@@ -586,7 +586,7 @@ impl Entry {
             memory_bytes_most: bytes(most_held),
             awaited_tables: awaited.as_ref().map(|it| it.tables.clone()).unwrap_or_default(),
             waiting_txn: awaited.map(|it| it.txn.clone()),
-            advisory_locks: state.advisory_locks.upgrade().map(|it| it.list()).unwrap_or_default(),
+            advisory_locks: state.advisory_locks.as_ref().map(|list| list()).unwrap_or_default(),
         }
     }
 }

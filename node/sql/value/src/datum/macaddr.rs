@@ -1,6 +1,8 @@
 //! The MAC addresses `macaddr` and `macaddr8`, which are held as their 6 or 8 bytes.
 
-use super::{Datum, push_hex};
+use std::fmt::Write as _;
+
+use super::Datum;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::SqlType;
 
@@ -10,7 +12,7 @@ const FILLER: [u8; 2] = [0xff, 0xfe];
 pub(super) fn push_text(out: &mut String, address: &[u8]) {
     for (at, byte) in address.iter().enumerate() {
         out.extend((at > 0).then_some(':'));
-        push_hex(out, &[*byte]);
+        write!(out, "{byte:02x}").ok();
     }
 }
 

@@ -31,7 +31,6 @@ pub use inet::Inet;
 pub use interval::Interval;
 use jiff::tz::TimeZone;
 pub use json::Json;
-pub use record::{Fields, Record};
 pub(crate) use text::{char_byte, format_float};
 pub use text::{parse_bool, parse_escaped, parse_hex, push_hex};
 
@@ -39,7 +38,7 @@ use self::datetime::DateTimeContext;
 use crate::enums::EnumCatalog;
 use crate::error::Result;
 use crate::semantics::Semantics;
-use crate::types::SqlType;
+use crate::types::{SqlType, TypeSpec};
 
 /// A row of values.
 pub type Row = Vec<Datum>;
@@ -99,6 +98,18 @@ pub enum Datum {
     Array(Arc<ArrayValue>),
     /// `record`.
     Record(Arc<Record>),
+}
+
+/// The names and types of the fields of a record.
+pub type Fields = Arc<[(String, TypeSpec)]>;
+
+/// A value of type `record`. It carries its field names and types, because the type does not.
+#[derive(Clone, Debug)]
+pub struct Record {
+    /// The fields, shared by all records from one expression.
+    pub fields: Fields,
+    /// One value for each field.
+    pub values: Vec<Datum>,
 }
 
 /// The session settings that affect the text form of values.

@@ -1,21 +1,6 @@
 //! Rows as values, and their text and binary forms.
 
-use std::sync::Arc;
-
-use super::{Datum, FormatSettings};
-use crate::types::TypeSpec;
-
-/// The names and types of the fields of a record.
-pub type Fields = Arc<[(String, TypeSpec)]>;
-
-/// A value of type `record`. It carries its field names and types, because the type does not.
-#[derive(Clone, Debug)]
-pub struct Record {
-    /// The fields, shared by all records from one expression.
-    pub fields: Fields,
-    /// One value for each field.
-    pub values: Vec<Datum>,
-}
+use super::{Datum, FormatSettings, Record};
 
 impl Record {
     /// Appends the text form, such as `(1,"a b",)`. NULL is an empty field.

@@ -11,7 +11,6 @@ pub(super) mod text;
 
 pub use self::convert::to_jsonb;
 pub(super) use self::convert::{to_json_text, to_key, value_of};
-pub(crate) use self::path_language::canonical_path;
 use super::builtin::Builtin;
 
 pub(super) const TABLES: [&[Builtin]; 5] =

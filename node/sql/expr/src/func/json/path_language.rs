@@ -19,11 +19,6 @@ thread_local! {
     static LAST: RefCell<Option<(Arc<str>, JsonPath)>> = const { RefCell::new(None) };
 }
 
-/// Returns the text that a value of type `jsonpath` holds.
-pub(crate) fn canonical_path(text: &str) -> Result<String> {
-    Ok(JsonPath::parse(text)?.to_string())
-}
-
 fn parsed(text: &str) -> Result<JsonPath> {
     LAST.with_borrow_mut(|last| match last {
         Some((known, path)) if **known == *text => Ok(path.clone()),

@@ -1,3 +1,5 @@
+//! Tests of the text forms of dates and times.
+
 use jiff::tz::TimeZone;
 use proptest::prelude::{ProptestConfig, prop, proptest};
 

@@ -1,3 +1,5 @@
+//! Tests of the text forms of intervals.
+
 use proptest::prelude::{ProptestConfig, any, proptest};
 
 use super::*;
