@@ -233,8 +233,9 @@ impl Session {
             format!("INSERT INTO {name} ({}) OVERRIDING SYSTEM VALUE VALUES  ", names.join(", "));
         let line_bytes = self.info.node.limits.copy_line_bytes;
         let types = columns.iter().map(|it| (it.name.clone(), it.spec.ty)).collect();
+        let typmods = columns.iter().map(|it| it.spec.typmod).collect();
         Ok(CopyIn {
-            reader: Reader::new(format, &table.name, types, line_bytes),
+            reader: Reader::new(format, &table.name, types, line_bytes).with_typmods(typmods),
             table: table.id,
             columns,
             insert,

@@ -3,7 +3,7 @@
 use super::binary::TupleSplitter;
 use super::lines::{self, RecordSplitter};
 use super::{Field, Format, bad_format, csv, hints, text};
-use crate::datum::{Datum, FormatSettings};
+use crate::datum::{Datum, FormatSettings, Interval};
 use crate::error::Result;
 use crate::types::SqlType;
 
@@ -13,6 +13,8 @@ pub struct Reader {
     format: Format,
     table: String,
     columns: Vec<(String, SqlType)>,
+    /// The type modifier of each column. A missing one is -1.
+    typmods: Vec<i32>,
     splitter: Splitter,
     /// The number of the last record read, counted from 1 and including the header.
     line: u64,
@@ -47,12 +49,19 @@ impl Reader {
             format,
             table: table.to_owned(),
             columns,
+            typmods: Vec::new(),
             splitter,
             line: 0,
             ended: false,
             has_ignored_data: false,
             header_hint: None,
         }
+    }
+
+    /// Sets the type modifiers of the columns. That of an interval decides how its text is read.
+    #[must_use]
+    pub fn with_typmods(self, typmods: Vec<i32>) -> Self {
+        Self { typmods, ..self }
     }
 
     /// Returns the number of fields that each record must have.
@@ -105,8 +114,7 @@ impl Reader {
 
     /// Appends the values of the next row to `out`. Returns false if no complete row is buffered.
     pub fn next(&mut self, out: &mut Vec<Datum>, settings: &FormatSettings) -> Result<bool> {
-        let Self { format, table, columns, splitter, line, ended, has_ignored_data, header_hint } =
-            self;
+        let Self { format, table, columns, splitter, line, ended, header_hint, .. } = self;
         let lines = match splitter {
             Splitter::Lines(lines) => lines,
             Splitter::Tuples(tuples) => {
@@ -143,17 +151,15 @@ impl Reader {
                 *header_hint = hints::for_header(&fields, columns);
                 continue;
             }
-            values(fields, columns, &here, out, settings).map_err(
-                |error| match hints::for_record(&record, number, format, columns)
-                    .or(header_hint.take())
-                {
+            values(fields, (columns, &self.typmods), &here, out, settings).map_err(|error| {
+                match hints::for_record(&record, number, format, columns).or(header_hint.take()) {
                     Some(hint) => error.with_hint(hint),
                     None => error,
-                },
-            )?;
+                }
+            })?;
             return Ok(true);
         }
-        *has_ignored_data = *has_ignored_data || has_more_data(lines);
+        self.has_ignored_data = self.has_ignored_data || has_more_data(lines);
         Ok(false)
     }
 
@@ -192,10 +198,28 @@ fn binary_values(
     Ok(true)
 }
 
+/// Parses a field. The fields of an interval type give the unit of a number that has none.
+fn decode_field(ty: SqlType, typmod: i32, text: &str, settings: &FormatSettings) -> Result<Datum> {
+    if typmod < 0 || ty.element() != SqlType::Interval {
+        return Datum::decode_text(ty, text, settings);
+    }
+    let strict = settings.semantics.is_postgres();
+    let interval = |item: &Datum| match item.as_str() {
+        Some(text) => Interval::parse_typed(text, typmod, strict).map(Datum::Interval),
+        None => Ok(Datum::Null),
+    };
+    let as_text =
+        if ty == SqlType::Interval { SqlType::Text } else { SqlType::Array(&SqlType::Text) };
+    match &Datum::decode_text(as_text, text, settings)? {
+        Datum::Array(items) => Ok(items.map(SqlType::Interval, interval)?.into()),
+        single => interval(single),
+    }
+}
+
 /// Converts fields to the types of their columns. `here` names the record.
 fn values(
     fields: Vec<Field>,
-    columns: &[(String, SqlType)],
+    (columns, typmods): (&[(String, SqlType)], &[i32]),
     here: &dyn Fn() -> String,
     out: &mut Vec<Datum>,
     settings: &FormatSettings,
@@ -209,10 +233,11 @@ fn values(
         let error = bad_format(format!("missing data for column \"{missing}\""));
         return Err(error.with_detail(counts()).with_context(here()));
     }
-    for (field, (name, ty)) in fields.into_iter().zip(columns) {
+    for (at, (field, (name, ty))) in fields.into_iter().zip(columns).enumerate() {
+        let typmod = typmods.get(at).copied().unwrap_or(-1);
         out.push(match field {
             None => Datum::Null,
-            Some(text) => Datum::decode_text(*ty, &text, settings).map_err(|error| {
+            Some(text) => decode_field(*ty, typmod, &text, settings).map_err(|error| {
                 let shown: String = text.chars().take(100).collect();
                 error.with_context(format!("{}, column {name}: \"{shown}\"", here()))
             })?,

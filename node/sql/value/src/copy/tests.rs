@@ -253,3 +253,22 @@ proptest! {
         prop_assert_eq!(format!("{found:?}"), format!("{expected:?}"));
     }
 }
+
+#[test]
+fn an_interval_is_read_by_the_fields_of_its_column() {
+    let (one, many) = (SqlType::Interval, SqlType::Array(&SqlType::Interval));
+    for (ty, fields, data, expected) in [
+        (one, "hour", "9\n", "09:00:00"),
+        (one, "minute to second", "1:30\n", "00:01:30"),
+        (many, "minute", "{9,NULL}\n", "{00:09:00,NULL}"),
+    ] {
+        let typmods = vec![crate::interval::typmod(fields, None).unwrap()];
+        let format = format("").unwrap();
+        let mut reader =
+            Reader::new(format, "t", vec![("a".to_owned(), ty)], 100).with_typmods(typmods);
+        let (mut values, settings) = (Vec::new(), FormatSettings::default());
+        reader.push(data.as_bytes()).unwrap();
+        assert!(reader.next(&mut values, &settings).unwrap());
+        assert_eq!(values[0].to_text(ty, &settings), expected);
+    }
+}
