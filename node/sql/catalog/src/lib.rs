@@ -57,7 +57,7 @@ mod search_path;
 mod sequence;
 mod settled;
 pub mod shown;
-mod shown_default;
+pub mod shown_default;
 mod stored;
 mod stored_regions;
 mod table_keys;

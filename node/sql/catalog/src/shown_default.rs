@@ -6,11 +6,11 @@
 
 use crdb_settings::Dialect;
 use crdb_sqlfront::ast::{Expr, Literal, TypeModifiers, TypeName, UnaryOp};
-use crdb_value::{Datum, FormatSettings, SqlType};
+use crdb_value::{Datum, FormatSettings, Interval, SqlType, TypeSpec};
 
 use super::ColumnDesc;
 use super::definition::Style;
-use super::dialect_mark::parse_shown;
+use super::dialect_mark::{parse_shown, split};
 
 impl ColumnDesc {
     /// Formats the column's declared default as the catalogs of a dialect show it. `user_type`
@@ -25,9 +25,11 @@ impl ColumnDesc {
             return declared;
         }
         let parsed = parse_shown(&declared, dialect);
+        let mark = crdb_sqlfront::parse_expression(&declared).ok().and_then(|it| split(&it).0);
+        let has_json = mark.is_some_and(|it| it.rules().has_json_type);
         let simple = parsed.and_then(|it| match user_type {
             Some(name) => label(&it).map(|text| format!("{}::{name}", quoted(text))),
-            None => simple_default(&it, self.spec.ty),
+            None => simple_default(&it, self.spec, has_json),
         });
         simple.unwrap_or_else(|| Style::plain(dialect).expression(&declared))
     }
@@ -51,8 +53,19 @@ fn quoted(text: &str) -> String {
 }
 
 /// Formats a constant or a keyword such as CURRENT_DATE. Returns `None` for other expressions.
-fn simple_default(e: &Expr, column: SqlType) -> Option<String> {
+/// `has_json` tells whether `json` is a type of its own in the dialect of the expression.
+fn simple_default(e: &Expr, spec: TypeSpec, has_json: bool) -> Option<String> {
+    let column = spec.ty;
+    let cast_type = |name: &TypeName| plain_type(name, column, has_json);
     match e {
+        // The fields of the column give the unit of a number that has none.
+        Expr::Literal(Literal::String(text), _)
+            if column == SqlType::Interval && spec.typmod >= 0 =>
+        {
+            let value = Datum::Interval(Interval::parse_typed(text, spec.typmod, false).ok()?);
+            let text = value.to_text(column, &FormatSettings::default());
+            Some(format!("{}::{}", quoted(&text), spec.format_name()))
+        }
         Expr::Literal(Literal::String(text), _) => constant(text, column),
         // To PostgreSQL, `x'00'` is a string of bits.
         Expr::Literal(Literal::Bytes(bytes), _) => {
@@ -72,10 +85,8 @@ fn simple_default(e: &Expr, column: SqlType) -> Option<String> {
             constant(&number, ty)
         }
         Expr::Cast { expr, ty, .. } => match &**expr {
-            Expr::Literal(Literal::String(text), _) => constant(text, plain_type(ty, column)?),
-            Expr::Literal(Literal::Null, _) => {
-                Some(format!("NULL::{}", type_text(plain_type(ty, column)?)))
-            }
+            Expr::Literal(Literal::String(text), _) => constant(text, cast_type(ty)?),
+            Expr::Literal(Literal::Null, _) => Some(format!("NULL::{}", cast_name(cast_type(ty)?))),
             _ => None,
         },
         _ => None,
@@ -84,13 +95,13 @@ fn simple_default(e: &Expr, column: SqlType) -> Option<String> {
 
 /// Resolves a built-in type without modifiers. The size of `int` depends on the dialect that the
 /// default was written in, which the type of the column tells.
-fn plain_type(name: &TypeName, column: SqlType) -> Option<SqlType> {
+fn plain_type(name: &TypeName, column: SqlType, has_json: bool) -> Option<SqlType> {
     let [word] = name.name.parts.as_slice() else { return None };
     let ty = match word.value.as_str() {
         "int" | "integer" if !matches!(column, SqlType::Int8 | SqlType::Array(SqlType::Int8)) => {
             SqlType::Int4
         }
-        "json" if column.element() != SqlType::Json => SqlType::Jsonb,
+        "json" if !has_json && column.element() != SqlType::Json => SqlType::Jsonb,
         "char" => return None,
         other => SqlType::from_name(other)?,
     };
@@ -98,11 +109,14 @@ fn plain_type(name: &TypeName, column: SqlType) -> Option<SqlType> {
     (name.modifiers == TypeModifiers::None).then_some(ty)
 }
 
-/// Returns the name of a type in a cast. A bare `character` would cut the value to one character.
-fn type_text(ty: SqlType) -> String {
+/// Returns the name of a type in a cast. A bare `character` or `bit` would cut the value to the
+/// length 1.
+pub fn cast_name(ty: SqlType) -> String {
     match ty {
         SqlType::Bpchar => "bpchar".to_owned(),
         SqlType::Array(SqlType::Bpchar) => "bpchar[]".to_owned(),
+        SqlType::Bit => "\"bit\"".to_owned(),
+        SqlType::Array(SqlType::Bit) => "\"bit\"[]".to_owned(),
         _ => ty.format_name(),
     }
 }
@@ -121,6 +135,6 @@ fn constant(text: &str, ty: SqlType) -> Option<String> {
         SqlType::Bool => (text == "t").to_string(),
         SqlType::Int4 if is_unsigned => text,
         SqlType::Numeric if is_unsigned && text.contains('.') => text,
-        _ => format!("{}::{}", quoted(&text), type_text(ty)),
+        _ => format!("{}::{}", quoted(&text), cast_name(ty)),
     })
 }

@@ -3,7 +3,7 @@
 use crdb_sql_catalog::definition::Style;
 use crdb_sql_catalog::{ColumnDesc, SequenceDesc};
 use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
-use crdb_value::{Datum, Row, SqlType as S};
+use crdb_value::{Datum, Row, SqlType as S, interval};
 
 use super::virtual_table::{Key, Keys, Listing, Rows, VirtualTable, int, text, yes_or_no};
 use super::{constraints, schemas};
@@ -157,11 +157,13 @@ fn column(
     };
     let digits_of_seconds = match ty {
         S::Date => int(0),
-        S::Time | S::Timestamp | S::TimestampTz | S::Interval => {
+        S::Time | S::TimeTz | S::Timestamp | S::TimestampTz | S::Interval => {
             int(c.spec.fraction().unwrap_or(6))
         }
         _ => Datum::Null,
     };
+    let modifier = (ty == S::Interval).then(|| interval::typmod_text(c.spec.typmod));
+    let fields = modifier.and_then(|it| it.strip_prefix(' ').map(str::to_ascii_uppercase));
     let mut row = vec![
         listing.database(),
         text(schema),
@@ -175,7 +177,7 @@ fn column(
             S::Enum(_) => text("USER-DEFINED"),
             _ => text(ty.format_name()),
         },
-        c.spec.max_chars().map_or(Datum::Null, int),
+        c.spec.max_chars().or(c.spec.max_bits()).map_or(Datum::Null, int),
         precision,
         scale,
         text(ty.pg_name()),
@@ -185,7 +187,7 @@ fn column(
         c.spec.max_chars().map_or(Datum::Null, |chars| int(chars.saturating_mul(4))),
         radix,
         digits_of_seconds,
-        Datum::Null,
+        fields.map_or(Datum::Null, text),
         c.collation.and_then(crdb_sql_catalog::collation::name).map_or(Datum::Null, text),
         Datum::Null,
         listing.database(),

@@ -23,6 +23,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "catalogs_15",
     "checks",
     "collations",
+    "column_modifiers",
     "column_privileges",
     "comments",
     "conflicts",

@@ -13,7 +13,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 use super::Analyzer;
 use super::call::stored_execute_error;
 use super::context::AnalysisContext;
-use super::dialect::with_mark;
+use super::dialect::{with_assignment_mark, with_mark};
 use super::enums::{column_type, with_qualified_types};
 use super::names::generated_name;
 use super::raw::{Raw, Unplanned};
@@ -164,7 +164,7 @@ pub(super) fn new_column(
         || def.nullable == Some(false);
     let generated =
         def.generated.as_ref().map(|e| with_qualified_types(info, snapshot, database, e));
-    let generated = generated.transpose()?.map(|e| with_mark(info, e).to_string());
+    let generated = generated.transpose()?.map(|e| with_assignment_mark(info, e).to_string());
     Ok(ColumnDesc { nullable: !not_null, hidden: def.hidden, generated, ..column })
 }
 

@@ -46,6 +46,15 @@ pub(super) fn with_mark(info: AnalysisContext<'_>, e: ast::Expr) -> ast::Expr {
     marked(e, dialect)
 }
 
+/// Like [`with_mark`], for an expression that is assigned to a column. A bare column needs the mark
+/// too, because the cast of the assignment may depend on the dialect.
+pub(super) fn with_assignment_mark(info: AnalysisContext<'_>, e: ast::Expr) -> ast::Expr {
+    let is_marked = matches!(e, ast::Expr::Column(_))
+        && !info.env.is_detached
+        && info.env.dialect.rules().has_postgres_overloads;
+    if is_marked { marked(e, Some(info.env.dialect)) } else { with_mark(info, e) }
+}
+
 /// Lists the forms in which a definition may have stored an expression.
 pub(super) fn stored_forms(e: &ast::Expr) -> [ast::Expr; 3] {
     [None, Some(Dialect::CockroachDb), Some(Dialect::PostgreSql15)].map(|it| marked(e.clone(), it))

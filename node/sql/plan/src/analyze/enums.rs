@@ -190,7 +190,18 @@ impl Analyzer<'_> {
     pub(super) fn cast_type(&mut self, ty: &ast::TypeName) -> Result<TypeSpec> {
         let stored = self.home.and_then(|database| stored_type(self.snapshot, database, &ty.name));
         let user = stored.or_else(|| user_type(self.info, self.snapshot, &ty.name));
-        let spec = type_spec(ty, self.dialect, user)?;
+        let spec = type_spec(ty, self.dialect, user).map_err(|error| {
+            let has = |schema, name: &str| self.snapshot.has_relation(schema, name);
+            let is_row_type = error.code == SqlState::UNDEFINED_OBJECT
+                && self.has_postgres_overloads()
+                && object_name(&self.info.env.path, self.snapshot, &ty.name, has)
+                    .is_ok_and(|it| self.snapshot.has_relation(it.schema, &it.name));
+            if is_row_type {
+                SqlError::unsupported("the row type of a table").with_position(ty.pos.0)
+            } else {
+                error
+            }
+        })?;
         if spec.ty.is_new_in_0_2() || ty.array_depth > 1 {
             self.gate(&format!("the type {ty}"))?;
         }

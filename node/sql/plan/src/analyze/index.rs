@@ -43,15 +43,15 @@ pub(super) fn parse_stored(text: &str) -> Result<ast::Expr> {
     })
 }
 
-/// Returns the constant that `e` stands for in `env`, if it is a literal of `timestamptz`, or of an
-/// array of fixed dates or times.
+/// Returns the constant that `e` stands for in `env`, if it is a literal of `timestamptz`, of
+/// `timetz`, or of an array of fixed dates or times.
 fn literal_time(e: &Raw, env: &Env) -> Option<Raw> {
     let Raw::Cast { expr, from: SqlType::Unknown, to, .. } = e else { return None };
     let Raw::Const(value) = &**expr else { return None };
     let is_relative = is_relative_time(value.as_str()?);
     let is_time = match to.ty {
         SqlType::Array(elem) => elem.category() == Category::DateTime && !is_relative,
-        ty => ty == SqlType::TimestampTz,
+        ty => matches!(ty, SqlType::TimestampTz | SqlType::TimeTz),
     };
     is_time.then_some(())?;
     let ctx = EvalCtx::new(env);

@@ -3,18 +3,21 @@
 
 use std::sync::Arc;
 
+use crdb_settings::Dialect;
 use crdb_sql_catalog::alteration::Conversion;
 use crdb_sql_catalog::columns::{dropped_name, reads_column, reads_whole_row};
+use crdb_sql_catalog::dialect_mark::{marked, split};
 use crdb_sql_catalog::elements::{ForeignKey, Validity};
+use crdb_sql_catalog::shown_default::cast_name;
 use crdb_sql_catalog::{ColumnDesc, TableDesc};
 use crdb_sqlfront::ast;
-use crdb_value::cast::{CastContext, cast_context};
+use crdb_value::cast::{CastContext, cast_context, depends_on_semantics};
 use crdb_value::names::quote_ident;
-use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec, interval};
 
 use super::draft::{Drafter, no_column_error};
 use crate::analyze::apply_options;
-use crate::analyze::column::{identity_type_error, is_serial, set_type};
+use crate::analyze::column::{identity_type_error, is_serial, set_default, set_type};
 use crate::analyze::constraint::{check_key_types, have_same_keys};
 use crate::analyze::enums::with_qualified_types;
 use crate::analyze::index::parse_stored;
@@ -35,7 +38,14 @@ fn widens(from: TypeSpec, to: TypeSpec) -> bool {
         (Some(from), Some(to)) => from.0 <= to.0 && from.1 == to.1,
         _ => to.fraction().is_some_and(|digits| from.fraction().unwrap_or(6) <= digits),
     };
-    from.ty == to.ty && (to.typmod < 0 || from == to || has_more_digits)
+    let keeps_fields = interval_fields(to).is_none_or(|it| Some(it) == interval_fields(from));
+    from.ty == to.ty && (to.typmod < 0 || from == to || has_more_digits && keeps_fields)
+}
+
+/// Returns the fields to which an interval type is restricted, such as ` day to second`.
+fn interval_fields(spec: TypeSpec) -> Option<String> {
+    let modifier = (spec.ty == SqlType::Interval).then(|| interval::typmod_text(spec.typmod))?;
+    modifier.split('(').next().filter(|it| !it.is_empty()).map(str::to_owned)
 }
 
 /// Returns the type of an expression that only widens the column at `at`, whose type is `spec`.
@@ -81,7 +91,7 @@ impl Drafter<'_> {
         )?;
         let spec = self.column(at)?.spec;
         let value = self.converted_value(&old, spec, using)?;
-        self.convert_default(at, old.spec, ty)?;
+        self.convert_default(at, &old, ty)?;
         let is_generated = self.column(at)?.generated.is_some();
         let is_computed = &mut |e: &Raw| !matches!(e, Raw::Cast { .. }) && *e != Raw::Column(at);
         if is_generated && value.any(is_computed) {
@@ -91,7 +101,12 @@ impl Drafter<'_> {
         // A generated column gets back the digits or spaces that its old type has cut off.
         let cut = |it: TypeSpec| {
             let it = it.element().unwrap_or(it);
-            (it.precision_scale().map(|it| it.1), it.fraction(), it.max_chars())
+            (
+                it.precision_scale().map(|it| it.1),
+                it.fraction(),
+                it.max_chars(),
+                interval_fields(it),
+            )
         };
         let is_recomputed = is_generated && cut(old.spec) != cut(spec);
         if !is_recomputed && widened(&value, at, old.spec).is_some_and(|it| widens(it, spec)) {
@@ -160,8 +175,8 @@ impl Drafter<'_> {
         Ok(value)
     }
 
-    /// Adapts the default or the identity sequence of a column that had the type `old`.
-    fn convert_default(&mut self, at: usize, old: TypeSpec, ty: &ast::TypeName) -> Result<()> {
+    /// Adapts the default or the identity sequence of a column that was `old`.
+    fn convert_default(&mut self, at: usize, old: &ColumnDesc, ty: &ast::TypeName) -> Result<()> {
         let column = self.column(at)?;
         if column.identity.is_some() {
             if !column.spec.ty.is_int() {
@@ -181,18 +196,42 @@ impl Drafter<'_> {
             .as_stored(&parse_stored(text)?, |it, e| it.expr(&mut Scope::default(), e, clause))?
             .ty();
         // A literal without a type was a value of the old type.
-        let from = if found == SqlType::Unknown { old.ty } else { found };
+        let from = if found == SqlType::Unknown { old.spec.ty } else { found };
         if from != new && cast_context(from, new).is_none_or(|it| it > CastContext::Assignment) {
             let what = format!("default for column \"{}\"", column.name);
             return Err(not_castable_error(&what, column.spec));
         }
-        if found != from && from != new && !(from.is_string() && new.is_string()) {
+        let stored = parse_stored(text)?;
+        let (mut mark, inner) = split(&stored);
+        let mut e = inner.clone();
+        // Only an interval is read by its modifier. Any other value is fitted when it is assigned.
+        let is_refitted = from == SqlType::Interval && old.spec != column.spec;
+        if found != from && (is_refitted || from != new && !(from.is_string() && new.is_string())) {
             let schema = self.catalog.enum_of(from).map(|it| self.catalog.schema_name(it.schema));
             let schema = schema.map(|it| quote_ident(it) + ".").unwrap_or_default();
-            let cast = format!("{text}::{schema}{}", from.format_name());
-            self.column_mut(at)?.default = Some(parse_stored(&cast)?.to_string());
+            let name = if is_refitted { old.spec.format_name() } else { cast_name(from) };
+            e = parse_stored(&format!("{inner}::{schema}{name}"))?;
+            // The other dialects would take `json` for `jsonb`.
+            mark = mark.or((from.element() == SqlType::Json).then_some(Dialect::PostgreSql15));
+        }
+        if mark.is_none() && depends_on_semantics(from, new) && self.is_own_default(old, &stored) {
+            mark = Some(self.info.env.dialect);
+        }
+        let converted = marked(e, mark).to_string();
+        if converted != stored.to_string() {
+            self.column_mut(at)?.default = Some(converted);
         }
         Ok(())
+    }
+
+    /// Whether the session's dialect needs a mark, and agrees on the meaning of `e`, the unmarked
+    /// default of `column`. The default can then be cast like the values of the column.
+    fn is_own_default(&self, column: &ColumnDesc, e: &ast::Expr) -> bool {
+        let mut again = column.clone();
+        self.info.env.dialect.rules().has_postgres_overloads
+            && set_default(self.info, self.catalog, self.table.database, &mut again, Some(e))
+                .is_ok()
+            && again.default == column.default
     }
 
     /// Checks the target's expressions and keys against the new types, and completes the
