@@ -124,7 +124,7 @@ macro_rules! scripts {
 }
 
 scripts! {
-    function_edges
+    column_modifiers function_edges
     alter_columns alter_forms alter_keys alter_types generated_columns
     advisory_locks bulk_changes casts catalog catalog_elements checks clients cluster_settings
     conflicts correlation ddl dialect errors evaluation foreign_keys functions grouping

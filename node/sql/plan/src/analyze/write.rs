@@ -96,7 +96,8 @@ impl Analyzer<'_> {
             (Raw::Const(Datum::Array(array)), ty @ SqlType::Array(elem))
                 if array.items.iter().all(Datum::is_null) =>
             {
-                Typed::new(Raw::Const(Datum::array(*elem, array.items.clone())), ty)
+                let nulls = array.map(*elem, |_| Ok(Datum::Null))?;
+                Typed::new(Raw::Const(Datum::Array(nulls.into())), ty)
             }
             (expr, _) => Typed { expr, ..typed },
         };

@@ -107,7 +107,7 @@ impl Printer {
             Op::Expand(it) => format!("expand {}", self.definitions(&it.keys)),
             Op::Aggregate(it) => {
                 let aggs = list(&it.aggs, |(id, agg)| {
-                    let name = format!("{:?}", agg.kind).to_lowercase();
+                    let name = format!("{:?}", agg.kind).to_lowercase().replace("(cockroach)", "");
                     format!("{} := {name}({})", self.column(*id), self.exprs(&agg.args))
                 });
                 format!("group by ({}) {aggs}", self.definitions(&it.groups))

@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use crdb_sql_catalog::encoding::{put_datum, put_varint, take_datum, take_varint};
-use crdb_value::{Datum, Fields, Record, Result, SqlError, SqlState, SqlType};
+use crdb_value::{
+    ArrayValue, Datum, Dimension, Fields, Record, Result, SqlError, SqlState, SqlType,
+};
 
 /// Tags that [`put_datum`] does not use.
 const ARRAY: u8 = 0xf0;
@@ -27,6 +29,12 @@ impl Codec {
                 Datum::Array(array) => {
                     out.push(ARRAY);
                     put_varint(out, intern(&mut self.elements, &array.elem));
+                    let shape = array.shape().unwrap_or_default();
+                    put_varint(out, shape.len() as u64);
+                    for dimension in shape {
+                        put_varint(out, dimension.lower.cast_unsigned());
+                        put_varint(out, dimension.length as u64);
+                    }
                     self.put_values(out, &array.items);
                 }
                 Datum::Record(record) => {
@@ -46,7 +54,7 @@ impl Codec {
             values.push(match input.split_first() {
                 Some((&ARRAY, rest)) => {
                     *input = rest;
-                    Datum::array(*interned(&self.elements, input)?, self.take_values(input)?)
+                    self.take_array(input)?
                 }
                 Some((&RECORD, rest)) => {
                     *input = rest;
@@ -57,6 +65,21 @@ impl Codec {
             });
         }
         Ok(values)
+    }
+
+    fn take_array(&self, input: &mut &[u8]) -> Result<Datum> {
+        let elem = *interned(&self.elements, input)?;
+        let mut shape = Vec::new();
+        for _ in 0..take_varint(input)? {
+            let lower = take_varint(input)?.cast_signed();
+            let length = usize::try_from(take_varint(input)?).map_err(|_| corrupt())?;
+            shape.push(Dimension { lower, length });
+        }
+        let items = self.take_values(input)?;
+        Ok(match shape.is_empty() {
+            true => Datum::array(elem, items),
+            false => Datum::Array(Arc::new(ArrayValue::shaped(elem, items, &shape)?)),
+        })
     }
 }
 
