@@ -276,7 +276,13 @@ impl Analyzer<'_> {
                 self.call_function(name, Vec::new())
             }
             Err(error) if error.code == SqlState::UNDEFINED_COLUMN => {
-                self.whole_row(scope, &reference.parts)?.ok_or(error)
+                let is_system = self.dialect.rules().has_version_15_catalogs
+                    && ["ctid", "tableoid", "xmin", "xmax", "cmin", "cmax"].contains(&&**name);
+                self.whole_row(scope, &reference.parts)?.ok_or_else(|| match is_system {
+                    true => SqlError::unsupported(format!("the system column {name}"))
+                        .with_position(reference.pos().0),
+                    false => error,
+                })
             }
             column => column,
         }

@@ -252,7 +252,12 @@ impl Analyzer<'_> {
                         None
                     }
                     Ok(typed) => Some(typed),
-                    Err(error) if error.code == SqlState::UNDEFINED_COLUMN => {
+                    // An output column may have the name of a missing system column.
+                    Err(error)
+                        if error.code == SqlState::UNDEFINED_COLUMN
+                            || error.code == SqlState::FEATURE_NOT_SUPPORTED
+                                && matches!(e, ast::Expr::Column(_)) =>
+                    {
                         if output_position(e, &columns)?.is_none() {
                             return Err(error);
                         }
