@@ -54,10 +54,11 @@ pub struct Elements {
     #[prost(message, optional, tag = "14")]
     pub home: Option<Home>,
     /// The query that fills the table, if it is a materialized view. Written from `Version::V0_2`
-    /// on, like the next.
+    /// on.
     #[prost(message, optional, boxed, tag = "20")]
     pub materialized: Option<Box<ViewDesc>>,
-    /// Whether it is a materialized view that cannot be read before its next refresh.
+    /// Whether it is a materialized view that cannot be read before its next refresh. Written from
+    /// `Version::V0_2` on.
     #[prost(bool, tag = "21")]
     pub is_unpopulated: bool,
 }

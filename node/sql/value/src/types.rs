@@ -256,15 +256,23 @@ type_table! {
     (OidVector, 30, 0, -1, "oidvector", "OIDVECTOR", Array, "oidvector");
     // A column can have its array type from `Version::MIGRATIONS` on.
     (Regprocedure, 2202, 2207, 4, "regprocedure", "REGPROCEDURE", Numeric, "regprocedure");
-    // A column can have these from `Version::V0_2` on.
+    // Stored from `Version::V0_2` on.
     (TimeTz, 1266, 1270, 12, "timetz", "TIMETZ", DateTime, "time with time zone");
+    // Stored from `Version::V0_2` on.
     (Json, 114, 199, -1, "json", "JSON", User, "json");
+    // Stored from `Version::V0_2` on.
     (JsonPath, 4072, 4073, -1, "jsonpath", "JSONPATH", User, "jsonpath");
+    // Stored from `Version::V0_2` on.
     (Inet, 869, 1041, -1, "inet", "INET", Network, "inet");
+    // Stored from `Version::V0_2` on.
     (Cidr, 650, 651, -1, "cidr", "CIDR", Network, "cidr");
+    // Stored from `Version::V0_2` on.
     (Bit, 1560, 1561, -1, "bit", "BIT", BitString, "bit");
+    // Stored from `Version::V0_2` on.
     (Varbit, 1562, 1563, -1, "varbit", "VARBIT", BitString, "bit varying");
+    // Stored from `Version::V0_2` on.
     (MacAddr, 829, 1040, 6, "macaddr", "MACADDR", User, "macaddr");
+    // Stored from `Version::V0_2` on.
     (MacAddr8, 774, 775, 8, "macaddr8", "MACADDR8", User, "macaddr8");
 }
 

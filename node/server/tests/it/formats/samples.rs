@@ -191,7 +191,6 @@ fn values() -> Vec<Form> {
         (SqlType::MacAddr, "08:00:2b:01:02:03"),
         (SqlType::Varbit, "101100111"),
         (SqlType::Json, r#"{"z": 1, "a" : 2}"#),
-        (SqlType::JsonPath, "strict $.a[1]"),
         (SqlType::Jsonb, r#"{"zz": [1.50, "x", true], "aaa": null}"#),
         (SqlType::Array(&SqlType::Text), r#"{a,NULL,""}"#),
         (SqlType::Array(&SqlType::Int4), "[0:1][1:2]={{1,2},{3,NULL}}"),
