@@ -133,7 +133,6 @@ scripts! {
     privileges psql records recursion reflection rewrites roles row_changes row_sources sequences sets
     settings
     comments dump extensions catalogs_15
-    comments dump extensions
     dialect_results postgres_expressions postgres_order postgres_types stored_dialects
     schemas table_sources temporary_tables
     enums views view_dependencies view_privileges materialized_views
