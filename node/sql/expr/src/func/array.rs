@@ -260,7 +260,7 @@ pub static ELEMENT: Builtin = Builtin::new("[]", &[], S::Unknown, |_, args| {
     Ok(array_at(args, 0).and_then(|it| it.get(&subscripts)).cloned().unwrap_or_default())
 });
 
-/// `array[from:to]...`. Its arguments are the array and pairs of [`bounds`].
+/// `array[from:to]...`. Its arguments are the array and pairs of bounds.
 pub static SLICE: Builtin = Builtin::new("[:]", &[], S::Unknown, |_, args| match args {
     [Datum::Array(array), rest @ ..] => slice(array, &bounds(rest)),
     _ => Ok(Datum::Null),
@@ -276,7 +276,7 @@ pub static SET_ELEMENT: Builtin = Builtin::new("[]=", &[], S::Unknown, |ctx, arg
 .non_strict()
 .typed();
 
-/// Like [`SET_ELEMENT`], with an array as the value and pairs of [`bounds`].
+/// Like [`SET_ELEMENT`], with an array as the value and pairs of bounds.
 pub static SET_SLICE: Builtin = Builtin::new("[:]=", &[], S::Unknown, |ctx, args| {
     let (array, subscripts) = assigned(ctx, args)?;
     let Some(source) = array_at(args, 1) else {
