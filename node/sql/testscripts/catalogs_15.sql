@@ -83,3 +83,13 @@ CREATE TABLE aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa (id
 SELECT relname FROM pg_class WHERE relname LIKE 'aaa%' ORDER BY 1
 
 SELECT conname FROM pg_constraint WHERE conname LIKE 'aaa%' ORDER BY 1
+
+-- A catalog that only PostgreSQL has is unsupported. Other names are undefined.
+
+SELECT * FROM pg_aggregate
+
+SELECT * FROM information_schema.domains
+
+SELECT * FROM domains
+
+SELECT * FROM pg_catalog.pg_nothing

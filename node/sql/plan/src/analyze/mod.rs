@@ -37,6 +37,7 @@ mod locality;
 mod locked_items;
 mod locking;
 mod materialized_view;
+mod missing_catalogs;
 mod mutability;
 mod names;
 mod needs;

@@ -10,6 +10,7 @@ use crdb_sqlfront::{NAME_BYTES_MAX, ast};
 use crdb_value::{Result, Retry, SqlError, SqlState};
 
 use super::context::AnalysisContext;
+use super::missing_catalogs::is_missing_catalog;
 use super::scope::{Place, Relation};
 
 /// The relation that a name in FROM resolves to.
@@ -186,6 +187,11 @@ pub(super) fn lookup_except<'a>(
             let place = Place { database: database.to_owned(), schema };
             return Ok(NamedRelation::Table(table, place));
         }
+    }
+    if info.env.dialect.rules().has_version_15_catalogs && is_missing_catalog(written, object) {
+        return Err(
+            SqlError::unsupported(format!("the catalog {object}")).with_position(name.pos().0)
+        );
     }
     Err(undefined_table(&display_name(name)).with_position(name.pos().0))
 }
