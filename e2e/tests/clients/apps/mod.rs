@@ -1,5 +1,5 @@
 //! Tests of real applications: each migrates its schema and does some work on three nodes, in the
-//! `postgresql` dialect.
+//! dialect that `APPS_DIALECT` names, or else in `postgresql`.
 //!
 //! An application connects to the first node, and its rows are checked at the last. Its driver is
 //! `run_NAME.py`, and `NAME.txt` pins its Python packages, which are installed once in the cache.
@@ -35,19 +35,22 @@ fn python_packages(app: &str) -> Result<PathBuf> {
     })
 }
 
-/// Three nodes whose sessions use the `postgresql` dialect.
+/// Three nodes whose sessions use a PostgreSQL dialect.
 struct Database(TestCluster);
 
 impl Database {
     async fn start() -> Result<Self> {
         let mut cluster = TestCluster::start(3).await?;
         cluster.wait_replicated(3).await?;
-        let set = "SET CLUSTER SETTING sql.defaults.dialect = 'postgresql'";
-        cluster.node(1)?.execute_retrying(set).await?;
+        let dialect = std::env::var("APPS_DIALECT").unwrap_or_else(|_| "postgresql".to_owned());
+        let set = format!("SET CLUSTER SETTING sql.defaults.dialect = '{dialect}'");
+        cluster.node(1)?.execute_retrying(&set).await?;
         for node in &cluster.nodes {
             let check = async || {
                 let version = node.query_value("SELECT version()").await?;
                 ensure!(version.starts_with("PostgreSQL"), "{version}");
+                let used = node.query_value("SHOW dialect").await?;
+                ensure!(used == dialect, "{used}");
                 Ok(())
             };
             Timeout::Short.poll("the node uses the dialect").until_async(check).await?;
