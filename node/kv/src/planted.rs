@@ -27,11 +27,13 @@ pub enum PlantedTxnBug {
     ForgetReverts,
     /// A transaction commits at the present, although its intents are in the future.
     CommitsBelowIntents,
+    /// A commit does not repeat its presence reads.
+    SkipPresenceCheck,
 }
 
 impl PlantedTxnBug {
     /// All planted bugs.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::SkipUncertaintyRestart,
         Self::SkipRefresh,
         Self::RetryAmbiguous,
@@ -41,6 +43,7 @@ impl PlantedTxnBug {
         Self::ForgetRows,
         Self::ForgetReverts,
         Self::CommitsBelowIntents,
+        Self::SkipPresenceCheck,
     ];
 }
 
@@ -56,6 +59,7 @@ impl fmt::Display for PlantedTxnBug {
             Self::ForgetRows => "forget-rows",
             Self::ForgetReverts => "forget-reverts",
             Self::CommitsBelowIntents => "commits-below-intents",
+            Self::SkipPresenceCheck => "skip-presence-check",
         })
     }
 }

@@ -29,7 +29,8 @@
 //!    statistics, and the statistics match a scan of the data.
 //! 6. Transactions are atomic, are serializable in timestamp order, and see everything that was
 //!    known before they began. Abandoned transactions leave no intents behind.
-//! 7. The same seed gives the same run.
+//! 7. In the runs with a foreign key, no child exists without its parent at any timestamp.
+//! 8. The same seed gives the same run.
 //!
 //! Every fourth run has a few long-lasting faults instead (`outage`), and the cluster must serve
 //! and repair itself before they end (`liveness`). One in 14 has a node or link that half
@@ -75,5 +76,5 @@ pub use gray_state::has_gray_failure;
 pub use outcome::{Outcome, Stats};
 pub use parallel::map_in_order;
 pub use plan::{Bug, Options};
-pub use scenario::has_outage;
+pub use scenario::{has_foreign_key, has_outage};
 pub use world::run;

@@ -310,6 +310,22 @@ impl Plan {
         Self { fault_gap, limits: Limits { merge_timeout, ..self.limits }, ..self }
     }
 
+    /// Makes the transactions keep a foreign key among `txn_keys` keys; see `txn::foreign_key`.
+    pub(crate) fn with_foreign_key(self, txn_keys: usize) -> Self {
+        let mix = WorkloadMix {
+            foreign_key: true,
+            across: true,
+            read_committed: 70,
+            read_only: 0,
+            as_of: 0,
+            bank: 0,
+            single: 0,
+            steps: self.mix.steps.min(6),
+            ..self.mix
+        };
+        Self { mix, txn_clients: 4, txn_keys, ..self }
+    }
+
     /// Draws the storage and gateway limits at random, often so small that a run with short values
     /// reaches them.
     fn draw_limits(self, rng: &mut Rng) -> Self {
@@ -411,6 +427,7 @@ fn mix(rng: &mut Rng) -> WorkloadMix {
         steps: if rng.chance(50) { 3 } else { 8 },
         across: rng.chance(65),
         cancel: 0,
+        foreign_key: false,
     }
 }
 
@@ -454,6 +471,8 @@ pub(crate) struct WorkloadMix {
     pub(crate) steps: usize,
     /// Whether one transaction may use the keys of all groups.
     pub(crate) across: bool,
+    /// Whether the keys are the rows of a foreign key, which all writes must keep.
+    pub(crate) foreign_key: bool,
 }
 
 /// Whether the run of `seed` draws zone configurations.

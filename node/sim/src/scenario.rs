@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use crate::gray_state::has_gray_failure;
 use crate::node::Disk;
 use crate::plan::Plan;
 use crate::rng::Rng;
@@ -93,4 +94,10 @@ impl Outage {
 #[must_use]
 pub fn has_outage(seed: u64) -> bool {
     seed % 4 == 2
+}
+
+/// Whether the transactions of `seed` keep a foreign key.
+#[must_use]
+pub fn has_foreign_key(seed: u64) -> bool {
+    seed % 11 == 8 && !has_outage(seed) && !has_gray_failure(seed)
 }

@@ -28,6 +28,7 @@ use crate::replica_state::ReplicaStates;
 use crate::rng::Rng;
 use crate::scenario::Outage;
 use crate::time::{MS, TOLERATED_OFFSET};
+use crate::txn::foreign_key;
 use crate::txn::log::Log;
 use crate::txn::work::Keys;
 
@@ -126,6 +127,12 @@ pub(crate) struct World {
     pub(crate) stats: Stats,
 }
 
+/// Returns the keys of the clients that use no transactions.
+fn client_keys(per_range: usize) -> Vec<Key> {
+    let keys = |at| ["\x03zz", "\x04zz", "\x05zz"].map(|it| Key::from(format!("{it}{at}")));
+    (0..per_range).flat_map(keys).collect()
+}
+
 impl World {
     fn new(seed: u64, options: Options) -> Self {
         let mut rng = Rng::new(seed);
@@ -151,16 +158,14 @@ impl World {
         if has_quiescence(seed) {
             plan = plan.with_quiescence(&mut rng);
         }
+        if crate::has_foreign_key(seed) {
+            plan = plan.with_foreign_key(foreign_key::KEYS);
+        }
         let has_merges = seed % 2 == 1 && gray.is_none();
         if has_merges {
             plan = plan.with_merges(&mut rng);
         }
-        let mut keys = Vec::new();
-        for at in 0..plan.keys_per_range {
-            for prefix in ["\x03zz", "\x04zz", "\x05zz"] {
-                keys.push(Key::from(format!("{prefix}{at}")));
-            }
-        }
+        let keys = client_keys(plan.keys_per_range);
         Self {
             options,
             zone,

@@ -20,7 +20,7 @@ use crdb_proto::kv::{
 use super::coordinator::Txn;
 use super::error::TxnError;
 use super::options::SavepointId;
-use crate::SendError;
+use crate::{PlantedTxnBug, SendError};
 
 impl Txn {
     /// Whether [`Txn::require_present`] has room for `keys`. Those beyond its limit are validated
@@ -72,6 +72,9 @@ impl Txn {
     /// Refreshes all reads for a commit at `at`. Returns `false` if one has changed, or a required
     /// key is gone.
     pub(super) async fn refresh_for_commit(&mut self, at: Timestamp) -> Result<bool, TxnError> {
+        if self.client.has(PlantedTxnBug::SkipPresenceCheck) {
+            return self.refresh(at).await;
+        }
         let keys = self.refresher.required_keys();
         let found = self.count_keys(&keys, at).await?;
         if found.iter().any(|it| it.count == 0 && it.own_intents == 0) {

@@ -34,11 +34,11 @@ pub(crate) struct State {
 }
 
 impl State {
-    fn name(&self, key: KeyId) -> &str {
+    pub(super) fn name(&self, key: KeyId) -> &str {
         self.names.get(key).map_or("an unknown key", String::as_str)
     }
 
-    fn versions(&self, key: KeyId) -> &Versions {
+    pub(super) fn versions(&self, key: KeyId) -> &Versions {
         static NONE: Versions = Versions::new();
         self.keys.get(key).unwrap_or(&NONE)
     }

@@ -15,6 +15,7 @@ use crdb_storage::{Engine as _, Family, Reader as _, mvcc};
 use prost::Message as _;
 
 use super::check::{State, check};
+use super::foreign_key::check_no_orphans;
 use super::work::{Job, number};
 use crate::client_state::{RunningTxn, TxnClientState};
 use crate::event::Event;
@@ -169,7 +170,8 @@ impl World {
         self.stats.txns_committed = committed;
         self.stats.txns_failed = failed;
         self.stats.txns_unknown = unknown;
-        check(&log, &state, !self.skewed)
+        check(&log, &state, !self.skewed)?;
+        if self.plan.mix.foreign_key { check_no_orphans(&state) } else { Ok(()) }
     }
 
     /// Checks that no store has an intent left.

@@ -9,8 +9,10 @@ use crdb_proto::kv::{
     GetRequest, LockStrength, Request, Response, ScanRequest, WaitPolicy, request, response,
 };
 
+use super::foreign_key::{self, SPARE};
 use super::log::{KeyId, Kind, Read};
 use super::work::{ActiveTxn, Job, TxnFailure, number};
+use crate::rng::Rng;
 use crate::time::MS;
 
 /// The maximum number of attempts at a statement under READ COMMITTED.
@@ -28,6 +30,29 @@ enum Statement {
     /// Flushes writes and then rolls them back to a savepoint.
     FlushAndRollBack,
     Pause,
+    /// Writes a child if a presence read finds its parent.
+    InsertChild,
+    /// Writes a parent, which may exist.
+    UpsertParent,
+    /// Deletes a parent and its children.
+    DeleteParent,
+}
+
+impl Statement {
+    /// Draws a statement that keeps the foreign key.
+    fn draw_for_foreign_key(rng: &mut Rng) -> Self {
+        match rng.index(100) {
+            0..30 => Self::InsertChild,
+            30..50 => Self::UpsertParent,
+            50..68 => Self::DeleteParent,
+            68..74 => Self::Get,
+            74..80 => Self::Scan,
+            80..85 => Self::Pause,
+            85..90 => Self::Flush,
+            90..95 => Self::Savepoint,
+            _ => Self::RollbackToSavepoint,
+        }
+    }
 }
 
 impl Job {
@@ -36,6 +61,7 @@ impl Job {
         let read_only = active.txn.options().read_only;
         for _ in 0..steps {
             let step = self.draw(|rng, mix| match rng.index(100) {
+                _ if mix.foreign_key => Statement::draw_for_foreign_key(rng),
                 0..30 => Statement::Get,
                 30..45 => Statement::Scan,
                 45..50 if !read_only && (mix.cancel > 0 || rng.chance(30)) => {
@@ -51,6 +77,10 @@ impl Job {
             });
             self.statement(active, step).await?;
         }
+        // The commit would add a put of any key to a transaction that only deletes.
+        if self.mix.foreign_key && active.own.values().all(Option::is_none) {
+            self.put(active, SPARE).await?;
+        }
         Ok(())
     }
 
@@ -64,6 +94,7 @@ impl Job {
             let start = (active.kind == Kind::ReadCommitted)
                 .then(|| (active.txn.savepoint(), active.own.clone()));
             let attempt = active.attempt;
+            let reads = self.log.lock().with(attempt, |attempt| attempt.reads.len());
             let outcome = self.step(active, step).await;
             self.runtime.trace(|| {
                 format!("transaction {attempt}: {step:?} {outcome:?}, own {:?}", active.own)
@@ -72,7 +103,12 @@ impl Job {
                 (Err(TxnFailure::Txn(error @ TxnError::Retry { .. })), Some((savepoint, own)))
                     if error.may_continue() =>
                 {
-                    active.txn.rollback_to(savepoint).await?;
+                    if self.mix.foreign_key {
+                        active.txn.undo_statement(savepoint).await?;
+                        self.unlock_reads(active, reads);
+                    } else {
+                        active.txn.rollback_to(savepoint).await?;
+                    }
                     active.own = own;
                 }
                 (outcome, _) => return outcome,
@@ -93,14 +129,7 @@ impl Job {
             Statement::Write => {
                 let key = self.any_key(active);
                 match self.draw(|rng, _| rng.index(10)) {
-                    0..3 => {
-                        if active.txn.delete(self.keys.key(key)) == Err(TxnError::BufferFull) {
-                            self.flush(active).await?;
-                            active.txn.delete(self.keys.key(key))?;
-                        }
-                        active.own.insert(key, None);
-                        Ok(())
-                    }
+                    0..3 => self.delete(active, key).await,
                     3..5 => self.insert(active, key).await,
                     _ => self.put(active, key).await,
                 }
@@ -138,7 +167,46 @@ impl Job {
                 self.runtime.sleep(pause).await;
                 Ok(())
             }
+            Statement::InsertChild => self.insert_child(active).await,
+            Statement::UpsertParent => {
+                let parent = self.draw(|rng, _| foreign_key::any_parent(rng));
+                let lock = self.lock(active);
+                self.get(active, &[parent], lock).await?;
+                self.put(active, parent).await
+            }
+            Statement::DeleteParent => self.delete_parent(active).await,
         }
+    }
+
+    async fn insert_child(&self, active: &mut ActiveTxn) -> Result<(), TxnFailure> {
+        let child = self.draw(|rng, _| foreign_key::any_child(rng));
+        let parent = [self.keys.key(foreign_key::parent_of(child))];
+        if active.txn.require_present(&parent).await? == [true] {
+            self.put(active, child).await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_parent(&self, active: &mut ActiveTxn) -> Result<(), TxnFailure> {
+        let parent = self.draw(|rng, _| foreign_key::any_parent(rng));
+        let children = foreign_key::children_of(parent);
+        let options = ReadOptions { validate: true, ..ReadOptions::default() };
+        let values = self.read(active, &children, LockStrength::LockNone, false, options).await?;
+        for (child, value) in children.into_iter().zip(values) {
+            if value.is_some() {
+                self.delete(active, child).await?;
+            }
+        }
+        self.delete(active, parent).await
+    }
+
+    async fn delete(&self, active: &mut ActiveTxn, key: KeyId) -> Result<(), TxnFailure> {
+        if active.txn.delete(self.keys.key(key)) == Err(TxnError::BufferFull) {
+            self.flush(active).await?;
+            active.txn.delete(self.keys.key(key))?;
+        }
+        active.own.insert(key, None);
+        Ok(())
     }
 
     fn set_savepoint(&self, active: &mut ActiveTxn) {
@@ -151,12 +219,18 @@ impl Job {
     async fn rollback_to_savepoint(&self, active: &mut ActiveTxn) -> Result<(), TxnFailure> {
         let Some((savepoint, own, reads)) = active.saves.pop() else { return Ok(()) };
         active.txn.rollback_to(savepoint).await?;
+        active.txn.forget_presence_since(savepoint);
         active.txn.unlock_since(savepoint).await;
+        self.unlock_reads(active, reads);
+        active.own = own;
+        Ok(())
+    }
+
+    /// Logs that the commit need not validate the locking reads after the first `reads`.
+    fn unlock_reads(&self, active: &ActiveTxn, reads: usize) {
         self.log.lock().with(active.attempt, |attempt| {
             attempt.reads.iter_mut().skip(reads).for_each(|read| read.locked = false);
         });
-        active.own = own;
-        Ok(())
     }
 
     /// Picks a random key, from the transaction's own group unless transactions may span groups.
@@ -239,13 +313,14 @@ impl Job {
     }
 
     fn read_options(&self, lock: LockStrength, wait_skip: bool) -> ReadOptions {
-        self.draw(|rng, _| ReadOptions {
+        self.draw(|rng, mix| ReadOptions {
             wait_policy: match rng.index(20) {
                 0 => WaitPolicy::WaitError,
                 1 if wait_skip && lock != LockStrength::LockNone => WaitPolicy::WaitSkip,
                 _ => WaitPolicy::WaitBlock,
             },
             lock_timeout: Duration::from_millis(if rng.chance(10) { 200 } else { 0 }),
+            allows_phantoms: mix.foreign_key,
             ..ReadOptions::default()
         })
     }
