@@ -50,3 +50,94 @@ a> INSERT INTO c VALUES (5, 4, NULL)
 c> DELETE FROM p WHERE k = 4
 a> COMMIT
 c> TABLE c
+
+-- A statement that has run again gives up the row lock of its first attempt, too.
+d> SET dialect = postgresql15
+a> CREATE TABLE r (k INT PRIMARY KEY, u INT UNIQUE, name TEXT, n INT)
+a> INSERT INTO r SELECT g, g, 'n' || g, 0 FROM generate_series(1, 1200) g
+a> BEGIN ISOLATION LEVEL READ COMMITTED
+a> SELECT k FROM r WHERE k = 20 FOR KEY SHARE
+b> BEGIN ISOLATION LEVEL READ COMMITTED
+b> UPDATE r SET n = n + 1 WHERE k = 20
+d> BEGIN ISOLATION LEVEL READ COMMITTED
+d& DELETE FROM r WHERE name = 'n20' RETURNING n
+b> COMMIT
+watch 100
+a> UPDATE r SET n = n + 1 WHERE k = 20
+a> SET application_name = 'not run again'
+a> COMMIT
+d.
+d> COMMIT
+
+-- An upsert that waits for one key lock after another does not run out of retries.
+e> SET dialect = postgresql15
+e> BEGIN ISOLATION LEVEL READ COMMITTED
+e> SELECT k FROM r WHERE k = 1 FOR KEY SHARE
+f> SET dialect = postgresql15
+f> BEGIN ISOLATION LEVEL READ COMMITTED
+f> SELECT k FROM r WHERE k = 2 FOR KEY SHARE
+g> SET dialect = postgresql15
+g> BEGIN ISOLATION LEVEL READ COMMITTED
+g> SELECT k FROM r WHERE k = 3 FOR KEY SHARE
+h> SET dialect = postgresql15
+h> BEGIN ISOLATION LEVEL READ COMMITTED
+h> SELECT k FROM r WHERE k = 4 FOR KEY SHARE
+i> SET dialect = postgresql15
+i> BEGIN ISOLATION LEVEL READ COMMITTED
+i> SELECT k FROM r WHERE k = 5 FOR KEY SHARE
+j> SET dialect = postgresql15
+j> BEGIN ISOLATION LEVEL READ COMMITTED
+j> SELECT k FROM r WHERE k = 6 FOR KEY SHARE
+k> SET dialect = postgresql15
+k> BEGIN ISOLATION LEVEL READ COMMITTED
+k> SELECT k FROM r WHERE k = 7 FOR KEY SHARE
+l> SET dialect = postgresql15
+l> BEGIN ISOLATION LEVEL READ COMMITTED
+l> SELECT k FROM r WHERE k = 8 FOR KEY SHARE
+m> SET dialect = postgresql15
+m> BEGIN ISOLATION LEVEL READ COMMITTED
+m> SELECT k FROM r WHERE k = 9 FOR KEY SHARE
+n> SET dialect = postgresql15
+n> BEGIN ISOLATION LEVEL READ COMMITTED
+n> SELECT k FROM r WHERE k = 10 FOR KEY SHARE
+o> SET dialect = postgresql15
+o> BEGIN ISOLATION LEVEL READ COMMITTED
+o> SELECT k FROM r WHERE k = 11 FOR KEY SHARE
+p> SET dialect = postgresql15
+p> BEGIN ISOLATION LEVEL READ COMMITTED
+p> SELECT k FROM r WHERE k = 12 FOR KEY SHARE
+d> BEGIN ISOLATION LEVEL READ COMMITTED
+d& INSERT INTO r (k, u) SELECT g, -g FROM generate_series(1, 12) g ON CONFLICT (k) DO UPDATE SET u = excluded.u
+e> COMMIT
+watch 30
+f> COMMIT
+watch 30
+g> COMMIT
+watch 30
+h> COMMIT
+watch 30
+i> COMMIT
+watch 30
+j> COMMIT
+watch 30
+k> COMMIT
+watch 30
+l> COMMIT
+watch 30
+m> COMMIT
+watch 30
+n> COMMIT
+watch 30
+o> COMMIT
+watch 30
+p> COMMIT
+d.
+d> COMMIT
+
+-- A cursor cannot run again, so an update of a row that it has yet to read must not fail it.
+a> BEGIN ISOLATION LEVEL READ COMMITTED
+a> DECLARE wide CURSOR FOR SELECT k, repeat(name, 1000) FROM r FOR KEY SHARE
+a> MOVE 1 IN wide
+b> UPDATE r SET n = n + 1 WHERE k = 1200
+a> MOVE ALL IN wide
+a> COMMIT
