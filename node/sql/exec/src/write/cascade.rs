@@ -3,7 +3,7 @@
 //! An action changes referencing rows through the same code as a statement, which may queue further
 //! actions. The steps that one write has caused form a *group*, and the groups run first in, first
 //! out, as in PostgreSQL. RESTRICT is checked in its turn among the actions, and all other checks
-//! run last.
+//! run last. With PostgreSQL's locks, those of older keys run first if no action affects them.
 //!
 //! The ON UPDATE actions of a group write each table once, after all of them have read it. One
 //! row's new key may be another's old key, so an action that saw the writes of another could move a
@@ -19,7 +19,7 @@ use crdb_sql_expr::row_memory;
 use crdb_sql_plan::physical::{KeyProbe, Reference, TableRules, WriteRules};
 use crdb_value::{Datum, Result, Row, RowMap, SqlError, cast};
 
-use super::foreign_key::{Partitions, ProbeScan, check_at_end, check_early};
+use super::foreign_key::{Partitions, ProbeScan, check_at_end, check_before_actions, check_early};
 use super::rows::complete_row;
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
@@ -37,6 +37,9 @@ pub(super) async fn finish_statement(
         return Ok(());
     }
     Box::pin(async move {
+        if ctx.info.env.dialect.rules().has_postgres_locks {
+            Box::pin(check_before_actions(ctx, rules, deferred.as_deref())).await?;
+        }
         run_actions(ctx, rules, true).await?;
         ctx.txn.renew_snapshot()?;
         check_at_end(ctx, deferred).await

@@ -20,7 +20,9 @@ use crdb_sql_catalog::elements::KeyAction;
 use crdb_sql_catalog::encoding::{encode_row_key, format_values};
 use crdb_sql_catalog::regions::Locality;
 use crdb_sql_expr::{SlotRows, SlotValue};
-use crdb_sql_plan::physical::{ForeignKeyPlan, KeyProbe, LockWait, RowLock, Scan, TableRules};
+use crdb_sql_plan::physical::{
+    ForeignKeyPlan, KeyProbe, LockWait, RowLock, Scan, TableRules, WriteRules,
+};
 use crdb_sql_runtime::kv::txn_error;
 use crdb_sql_runtime::planted::PlantedSqlBug;
 use crdb_sqlfront::ast::LockStrength;
@@ -405,6 +407,34 @@ pub(super) async fn check_early(ctx: &mut ExecCtx<'_>) -> Result<()> {
         if !checks.values.is_empty() {
             ctx.foreign_keys.failed.push(checks);
         }
+    }
+    Ok(())
+}
+
+/// Runs the checks of removed values whose keys are older than those of all queued actions, if no
+/// action can change their outcome. A statement that they refuse then waits for no action's rows.
+pub(super) async fn check_before_actions(
+    ctx: &mut ExecCtx<'_>,
+    rules: &WriteRules,
+    deferred: Option<&DeferredChecks>,
+) -> Result<()> {
+    let Some(&(oldest_action, _)) = ctx.foreign_keys.actions.keys().next() else { return Ok(()) };
+    let is_due = |it: &KeyChecks| {
+        it.event != KeyEvent::Referenced
+            && it.key.desc.oid < oldest_action
+            && !rules.has_action_on(it.key.child.scan.table.id)
+            && !rules.has_action_on(it.key.parent.scan.table.id)
+            && !deferred.is_some_and(|deferred| deferred.defers(it))
+    };
+    let mut due = Vec::from_iter(ctx.foreign_keys.failed.extract_if(.., |it| is_due(it)));
+    due.extend(ctx.foreign_keys.checks.extract_if(.., |_, it| is_due(it)).map(|(_, it)| it));
+    due.sort_by_key(|checks| checks.key.desc.oid);
+    for mut checks in due {
+        ctx.foreign_keys.bytes -= checks.bytes();
+        ctx.txn.renew_snapshot()?;
+        Box::pin(checks.wait_for_referencing(ctx)).await?;
+        checks.retain_suspects(ctx).await?;
+        checks.check_suspects(ctx).await?;
     }
     Ok(())
 }
