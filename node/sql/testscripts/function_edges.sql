@@ -6,6 +6,10 @@ SET dialect = 'postgresql15'
 
 SELECT scale(1.50), array_ndims('{{1},{2}}'::int4[]), num_nulls(1, NULL), num_nonnulls(1), regexp_like('a', 'A', 'i'), similar_to_escape('a%')
 
+SELECT to_char(timestamp '2024-01-02 03:04:05', t) FROM unnest(ARRAY['YYYY-MM-DDTHH24:MI:SSZ', 'DDTHHH24', '"THH"DD']) t
+
+SELECT to_char(2.675::float8, '9.99'), to_char(2.5::float8, '9')
+
 SELECT quote_ident('index'), quote_ident('a$'), format('%I', 'nothing')
 
 SELECT log('NaN'::numeric, -1), power(0::numeric, 0.000000000000000000001), width_bucket(0.09::float8, 0, 1.1, 110)

@@ -50,6 +50,10 @@ SELECT to_char(n, '9,999.99'), to_char(n, 'FM9G990D09'), to_char(n, 'S0999'), to
 
 SELECT to_char(7, '009'), to_char(1.5::float8, '9.99')
 
+SELECT to_char(timestamp '2024-01-02 03:04:05', t) FROM unnest(ARRAY['YYYY-MM-DDTHH24:MI:SSZ', 'DDTHHH24', '"THH"DD']) t
+
+SELECT to_char(2.675::float8, '9.99'), to_char(2.5::float8, '9')
+
 SELECT to_char(7, 'RN')
 
 SELECT INTERVAL(0) '1 day 1.6 s', TIME(1) '01:00:00.26'

@@ -1,9 +1,11 @@
 //! The functions that format and parse by a template.
 
+use std::borrow::Cow;
+
 use crdb_format::{Mode, Number, Zone};
 use crdb_value::cast::{apply_typmod, from_local};
 use crdb_value::civil::{Civil, DAY, SECOND};
-use crdb_value::{Datum, Result, SqlType as S, TypeSpec, datetime};
+use crdb_value::{Datum, Decimal, Result, SqlType as S, TypeSpec, datetime};
 
 use super::builtin::t::{FLOAT, INT4, INT8, INTERVAL, NUM, REAL, TEXT, TS, TSTZ};
 use super::builtin::{Builtin, check_length, float_at, int_at, str_at, text};
@@ -11,8 +13,29 @@ use super::time::arithmetic::{checked, is_infinite, micros_at};
 use super::time::construct::date_of;
 use crate::EvalCtx;
 
+/// Quotes the `T` of ISO 8601 in a template such as `YYYY-MM-DDTHH24`. PostgreSQL reads it as the
+/// start of the ordinal suffix `TH`, but CockroachDB's semantics take it literally.
+fn with_quoted_separator(template: &str) -> Cow<'_, str> {
+    if !template.contains("THH") {
+        return template.into();
+    }
+    let (mut out, mut is_quoted) = (String::new(), false);
+    for (at, character) in template.char_indices() {
+        is_quoted ^= character == '"';
+        // `DDTHHH24` is a suffix and an hour.
+        let after = template.get(at..).and_then(|rest| rest.strip_prefix("THH"));
+        match !is_quoted && after.is_some_and(|it| !it.starts_with('H')) {
+            true => out.push_str("\"T\""),
+            false => out.push(character),
+        }
+    }
+    out.into()
+}
+
 pub(super) fn format_time(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let (micros, template, zone) = (micros_at(args, 0), str_at(args, 1), &ctx.env.format.zone);
+    let (micros, written, zone) = (micros_at(args, 0), str_at(args, 1), &ctx.env.format.zone);
+    let read = if ctx.is_postgres() { written.into() } else { with_quoted_separator(written) };
+    let template: &str = &read;
     let formatted = match args.first() {
         _ if is_infinite(micros) || template.is_empty() => return Ok(Datum::Null),
         Some(Datum::Interval(interval)) => crdb_format::format_interval(*interval, template),
@@ -40,6 +63,15 @@ fn format_number(number: Number<'_>, args: &[Datum]) -> Result<Datum> {
 fn format_numeric(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let Some(Datum::Decimal(value)) = args.first() else { return Ok(Datum::Null) };
     format_number(Number::Numeric(value), args)
+}
+
+/// Formats a `float8`. CockroachDB's semantics round its decimal digits, and not its binary value.
+fn format_float(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let value = float_at(args, 0);
+    match ctx.is_postgres() {
+        true => format_number(Number::Float8(value), args),
+        false => format_number(Number::Numeric(&Decimal::from_f64(value)?), args),
+    }
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "the value has that type")]
@@ -70,16 +102,14 @@ fn to_date(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 }
 
 pub(super) const TABLE: &[Builtin] = &[
-    Builtin::new("to_char", &[TS, TEXT], S::Text, format_time),
-    Builtin::new("to_char", &[TSTZ, TEXT], S::Text, format_time).stable(),
-    Builtin::added("to_char", &[INTERVAL, TEXT], S::Text, format_time),
+    Builtin::new("to_char", &[TS, TEXT], S::Text, format_time).by_semantics(),
+    Builtin::new("to_char", &[TSTZ, TEXT], S::Text, format_time).by_semantics().stable(),
+    Builtin::added("to_char", &[INTERVAL, TEXT], S::Text, format_time).by_semantics(),
     Builtin::new("to_char", &[NUM, TEXT], S::Text, format_numeric),
     Builtin::new("to_char", &[INT8, TEXT], S::Text, |_, a| {
         format_number(Number::Int8(int_at(a, 0)), a)
     }),
-    Builtin::new("to_char", &[FLOAT, TEXT], S::Text, |_, a| {
-        format_number(Number::Float8(float_at(a, 0)), a)
-    }),
+    Builtin::new("to_char", &[FLOAT, TEXT], S::Text, format_float).by_semantics(),
     Builtin::added("to_char", &[INT4, TEXT], S::Text, format_narrow),
     Builtin::added("to_char", &[REAL, TEXT], S::Text, format_narrow),
     Builtin::added("to_number", &[TEXT; 2], S::Numeric, |_, a| {
