@@ -178,6 +178,20 @@ fn an_array_of_two_dimensions_is_written_only_after_the_finalization() {
 }
 
 #[test]
+fn a_definition_has_a_new_literal_or_cast_only_after_the_finalization() {
+    check_gated(
+        "CREATE TABLE t (a int[] CHECK (a <> '{}'), s text[] DEFAULT '{\"{\"}', i interval);
+         CREATE VIEW old AS SELECT interval '1' day AS i, '{{1}}' AS s",
+        &[
+            "ALTER TABLE t ADD CHECK (a <> '{ {1} }')",
+            "ALTER TABLE t ALTER a SET DEFAULT '[0:0]={1}'",
+            "CREATE VIEW v AS SELECT '{{1}}'::int[] AS a",
+            "ALTER TABLE t ADD CHECK (i::interval day = i)",
+        ],
+    );
+}
+
+#[test]
 fn expressions_are_printed_as_the_earlier_release_parses_them() {
     for (given, printed) in [
         (r#"s::text COLLATE "C""#, r#"(s::text) COLLATE "C""#),

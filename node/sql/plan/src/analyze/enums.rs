@@ -202,7 +202,7 @@ impl Analyzer<'_> {
                 error
             }
         })?;
-        if spec.ty.is_new_in_0_2() || ty.array_depth > 1 {
+        if spec.ty.is_new_in_0_2() || spec.has_interval_fields() || ty.array_depth > 1 {
             self.gate(&format!("the type {ty}"))?;
         }
         self.bind(|it| it.types.extend(user.map(|_| (ty.pos, spec.ty.oid()))));

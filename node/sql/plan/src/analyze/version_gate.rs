@@ -29,6 +29,14 @@ fn literal(value: &Typed) -> Option<&str> {
     if let Raw::Const(Datum::Text(text)) = &value.expr { Some(text) } else { None }
 }
 
+/// Whether the text of an array begins with its bounds or with an inner array.
+fn has_shape(array: &str) -> bool {
+    match array.trim_start().strip_prefix('{') {
+        Some(items) => items.trim_start().starts_with('{'),
+        None => array.trim_start().starts_with('['),
+    }
+}
+
 /// Returns the name of an unqualified column.
 fn bare_name(e: &ast::Expr) -> Option<&str> {
     let ast::Expr::Column(column) = e else { return None };
@@ -147,10 +155,14 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Gates a time literal that ends in the abbreviation of a zone.
+    /// Gates an array literal with bounds or several dimensions, and a time literal that ends in
+    /// the abbreviation of a zone.
     pub(super) fn gate_literal(&self, value: &Typed, to: SqlType) -> Result<()> {
         let Some(text) = literal(value).filter(|_| self.is_new_definition) else { return Ok(()) };
-        let element = if let SqlType::Array(element) = to { *element } else { to };
+        if matches!(to, SqlType::Array(_)) && has_shape(text) {
+            self.gate("an array with other bounds or dimensions")?;
+        }
+        let element = to.element();
         let is_time = matches!(element, SqlType::TimestampTz | SqlType::Timestamp | SqlType::Date);
         match is_time && text.split(|c: char| !c.is_ascii_alphabetic()).any(is_zone_abbreviation) {
             true => self.gate("the abbreviation of a time zone"),
