@@ -18,6 +18,7 @@ mod ddl_race;
 mod deadlocks;
 mod distinct_rows;
 mod dumps;
+mod function_limits;
 mod generated_columns;
 mod harness;
 mod heap;

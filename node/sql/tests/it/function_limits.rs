@@ -1,0 +1,49 @@
+//! Tests of the limits of functions and casts. They cannot yield and no memory account sees their
+//! work, so small arguments must not lead to a huge result or a long computation.
+
+use crdb_sql::{Limits, SqlState};
+
+use crate::harness::{Cluster, block_on, run};
+
+/// Asserts that each query fails with 54000, and a message that contains the text next to it.
+fn assert_refused(cases: &[(&str, &str)]) {
+    let limits = Limits { matching_steps: 20_000_000, ..Limits::default() };
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| local);
+    let mut session = cluster.session(0);
+    block_on(run(&mut session, "SET dialect = postgresql15")).unwrap();
+    for (sql, message) in cases {
+        let Err(error) = block_on(run(&mut session, sql)) else { panic!("{sql} succeeded") };
+        assert_eq!(error.code, SqlState::PROGRAM_LIMIT, "{sql}: {error:?}");
+        assert!(error.message.contains(message), "{sql}: {error:?}");
+    }
+}
+
+#[test]
+fn password_hashes_have_a_maximum_cost() {
+    assert_refused(&[
+        ("SELECT crypt('a', gen_salt('bf', 15))", "bcrypt hash is limited to 14"),
+        ("SELECT crypt(repeat('a', 4097), gen_salt('md5'))", "limited to 4096 bytes"),
+    ]);
+}
+
+#[test]
+fn patterns_and_paths_stop_at_the_step_limit() {
+    assert_refused(&[
+        ("SELECT regexp_count(repeat('a', 10000), 'a|a.*b')", "limit on matching steps"),
+        (
+            "SELECT to_jsonb(array_fill(1, ARRAY[2000])) @? '$[*] ? (exists($[*] ? (@ == 2)))'",
+            "more than 2000000 steps",
+        ),
+    ]);
+}
+
+#[test]
+fn arrays_have_a_maximum_number_of_dimensions_and_elements() {
+    assert_refused(&[
+        ("SELECT array_fill(1, ARRAY[1, 1, 1, 1, 1, 1, 1])", "dimensions (7)"),
+        ("SELECT ARRAY[array_fill(1, ARRAY[1, 1, 1, 1, 1, 1])]", "dimensions (7)"),
+        ("SELECT array_agg(array_fill(1, ARRAY[1, 1, 1, 1, 1, 1]))", "dimensions (7)"),
+        ("SELECT array_fill(1, ARRAY[100000, 100000])", "array size exceeds"),
+        ("SELECT array_fill(1, ARRAY[2], ARRAY[2147483647])", "lower bound is too large"),
+    ]);
+}
