@@ -7,6 +7,10 @@ use super::{Datum, FormatSettings};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::SqlType;
 
+/// The maximum memory of an array that [`ArrayValue::map`] builds. Each element can grow by
+/// megabytes, as in a cast to `char(n)[]`.
+const MAPPED_BYTES_MAX: usize = 512 << 20;
+
 /// The range of subscripts in one dimension of an array.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dimension {
@@ -100,8 +104,19 @@ impl ArrayValue {
     }
 
     /// Returns the array of the same shape with each element converted to one of type `elem`.
-    pub fn map(&self, elem: SqlType, f: impl FnMut(&Datum) -> Result<Datum>) -> Result<Self> {
-        let items = self.items.iter().map(f).collect::<Result<_>>()?;
+    /// Fails with 54000 as soon as the new elements are too large together.
+    pub fn map(&self, elem: SqlType, mut f: impl FnMut(&Datum) -> Result<Datum>) -> Result<Self> {
+        let (mut items, mut bytes) = (Vec::with_capacity(self.items.len()), 0);
+        for item in &self.items {
+            let item = f(item)?;
+            bytes += item.memory();
+            if bytes > MAPPED_BYTES_MAX {
+                let message =
+                    format!("array size exceeds the maximum allowed ({MAPPED_BYTES_MAX} bytes)");
+                return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
+            }
+            items.push(item);
+        }
         Ok(Self { elem, items, shape: self.shape.clone() })
     }
 
@@ -346,6 +361,17 @@ mod tests {
         }
         assert_eq!(read(r" [2]= { a b , c\  } ").as_deref(), Ok(r#"{"a b","c "}"#));
         assert_eq!(read("{{},{}}").as_deref(), Ok("{}"));
+    }
+
+    #[test]
+    fn a_conversion_stops_when_its_elements_are_too_large() {
+        let array = ArrayValue::new(SqlType::Text, vec![Datum::Null; 10_000]);
+        let (large, mut calls) = (Datum::text("x".repeat(1 << 20)), 0);
+        let mapped = array.map(SqlType::Text, |_| {
+            calls += 1;
+            Ok(large.clone())
+        });
+        assert_eq!((mapped.err().map(|it| it.code), calls), (Some(SqlState::PROGRAM_LIMIT), 512));
     }
 
     #[test]
