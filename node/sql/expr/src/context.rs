@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crdb_value::{Datum, Fields, FormatSettings, Result, Row, Semantics, SqlError, SqlType};
+use crdb_value::{
+    Datum, Fields, FormatSettings, Result, Row, Semantics, SqlError, SqlState, SqlType,
+};
 
 use super::env::Env;
 use super::slot_rows::SlotRows;
@@ -75,6 +77,16 @@ impl<'a> EvalCtx<'a> {
     /// Returns the session's settings under the semantics of the function that is being called.
     pub(crate) fn format(&self) -> Cow<'a, FormatSettings> {
         self.env.format.under(self.binding.semantics)
+    }
+
+    /// Fails if `bytes` exceed the limit on the values that are computed for one row.
+    pub(crate) fn check_computed(&self, bytes: usize) -> Result<()> {
+        let max = self.env.node.limits.computed_bytes;
+        if bytes <= max {
+            return Ok(());
+        }
+        let message = format!("the values of a list of expressions exceed {max} bytes");
+        Err(SqlError::new(SqlState::PROGRAM_LIMIT, message))
     }
 
     /// Returns the rows of an uncorrelated subquery.

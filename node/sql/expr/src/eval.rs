@@ -36,20 +36,11 @@ pub fn eval_all(exprs: &[Expr], ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Vec<
         let value = e.eval(ctx, row)?;
         if !matches!(e, Expr::Column(_) | Expr::Const(_) | Expr::Param(_)) {
             bytes += value.memory();
-            check_computed(ctx, bytes)?;
+            ctx.check_computed(bytes)?;
         }
         values.push(value);
     }
     Ok(values)
-}
-
-fn check_computed(ctx: &EvalCtx<'_>, bytes: usize) -> Result<()> {
-    let max = ctx.env.node.limits.computed_bytes;
-    if bytes <= max {
-        return Ok(());
-    }
-    let message = format!("the values of a list of expressions exceed {max} bytes");
-    Err(SqlError::new(SqlState::PROGRAM_LIMIT, message))
 }
 
 fn checked_record(ctx: &EvalCtx<'_>, record: Record) -> Result<Datum> {
@@ -304,7 +295,7 @@ impl Expr {
             if values.len() % OPERANDS_PER_CHECK == OPERANDS_PER_CHECK - 1 {
                 let recent = values.iter().rev().take(OPERANDS_PER_CHECK);
                 bytes += recent.map(Datum::memory).sum::<usize>();
-                check_computed(ctx, bytes)?;
+                ctx.check_computed(bytes)?;
             }
             values.push(value);
         }

@@ -47,3 +47,30 @@ fn arrays_have_a_maximum_number_of_dimensions_and_elements() {
         ("SELECT array_fill(1, ARRAY[2], ARRAY[2147483647])", "lower bound is too large"),
     ]);
 }
+
+#[test]
+fn a_function_does_not_repeat_a_large_value_without_bound() {
+    const COMPUTED: &str = "exceed 536870912 bytes";
+    assert_refused(&[
+        ("SELECT array_fill(repeat('x', 1000000), ARRAY[100000])::text", "array size exceeds"),
+        (
+            "SELECT array_replace(array_fill(''::text, ARRAY[100000]), '', repeat('x', 1000000))",
+            "array size exceeds",
+        ),
+        (
+            "SELECT array_to_string(array_fill(NULL::text, ARRAY[9999]), '', repeat('x', 1000000))",
+            COMPUTED,
+        ),
+        (
+            "SELECT regexp_match(repeat('a', 6000000), repeat('(', 99) || '.*' || repeat(')', 99)) \
+             IS NULL",
+            COMPUTED,
+        ),
+        (
+            "SELECT count(*) \
+             FROM json_to_recordset(('[' || repeat('{\"a\":\"\"},', 9999) || '{}]')::json) \
+             AS t (a char(10000000))",
+            COMPUTED,
+        ),
+    ]);
+}

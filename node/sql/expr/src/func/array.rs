@@ -21,10 +21,10 @@ fn null_error(message: &str) -> SqlError {
     SqlError::new(SqlState::NULL_NOT_ALLOWED, message)
 }
 
-/// Returns the number of elements of a new array, unless it would be too large.
-fn checked_size(ctx: &EvalCtx<'_>, dimensions: &[Dimension]) -> Result<usize> {
+/// Returns the number of elements of a new array, unless so many copies of `item` are too large.
+fn checked_size(ctx: &EvalCtx<'_>, dimensions: &[Dimension], item: &Datum) -> Result<usize> {
     let (size, max) =
-        (ArrayValue::size_of(dimensions)?, ctx.env.node.limits.operand_bytes / size_of::<Datum>());
+        (ArrayValue::size_of(dimensions)?, ctx.env.node.limits.operand_bytes / item.memory());
     let message = || format!("array size exceeds the maximum allowed ({max})");
     if size <= max { Ok(size) } else { Err(SqlError::new(SqlState::PROGRAM_LIMIT, message())) }
 }
@@ -155,7 +155,7 @@ fn fill(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         length: length.try_into().unwrap_or(usize::MAX),
     };
     let dimensions = Vec::from_iter(lengths.into_iter().zip(lowers).map(dimension));
-    let items = vec![value.clone(); checked_size(ctx, &dimensions)?];
+    let items = vec![value.clone(); checked_size(ctx, &dimensions, value)?];
     ArrayValue::shaped(ctx.binding.result.element(), items, &dimensions).map(Datum::from)
 }
 
@@ -222,7 +222,7 @@ fn assign(
     target: &[Dimension],
     values: &[Datum],
 ) -> Result<Datum> {
-    let size = checked_size(ctx, target)?;
+    let size = checked_size(ctx, target, &Datum::Null)?;
     let values = values.get(..size).ok_or_else(|| subscript_error("source array too small"))?;
     let is_within =
         |(own, it): (&Dimension, &Dimension)| own.lower <= it.lower && it.upper() <= own.upper();
@@ -240,7 +240,8 @@ fn assign(
         let is_assigned = target.iter().zip(&at).all(|(it, at)| it.position(*at).is_some());
         if is_assigned { new.next() } else { array.get(&at) }.cloned().unwrap_or_default()
     };
-    let items = subscripts(&dimensions, checked_size(ctx, &dimensions)?).map(item).collect();
+    let items =
+        subscripts(&dimensions, checked_size(ctx, &dimensions, &Datum::Null)?).map(item).collect();
     ArrayValue::shaped(array.elem, items, &dimensions).map(Datum::from)
 }
 

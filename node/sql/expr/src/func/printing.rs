@@ -46,6 +46,8 @@ fn concat_ws(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 fn array_to_string(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let Some(array) = array_at(args, 0) else { return Ok(Datum::Null) };
     let (null_text, format) = (args.get(2).and_then(Datum::as_str), ctx.format());
+    let nulls = array.items.iter().filter(|it| it.is_null()).count();
+    ctx.check_computed(nulls.saturating_mul(null_text.map_or(0, str::len)))?;
     let parts = array.items.iter().filter_map(|item| match item {
         Datum::Null => null_text.map(ToOwned::to_owned),
         item => Some(item.to_text(array.elem, &format)),

@@ -50,9 +50,11 @@ fn part(source: &str, range: Option<Range<usize>>) -> Datum {
 }
 
 /// Returns the groups of a match as an array, or the whole match if the pattern has none.
-fn groups(source: &str, found: &Match) -> Datum {
+fn groups(ctx: &EvalCtx<'_>, source: &str, found: &Match) -> Result<Datum> {
     let numbers = found.group_count().min(1)..=found.group_count();
-    Datum::array(S::Text, numbers.map(|it| part(source, found.group(it))).collect())
+    // Each of many nested groups can hold the whole source.
+    ctx.check_computed(numbers.clone().filter_map(|it| found.group(it)).map(|it| it.len()).sum())?;
+    Ok(Datum::array(S::Text, numbers.map(|it| part(source, found.group(it))).collect()))
 }
 
 fn substring(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
@@ -70,7 +72,7 @@ fn substring_similar(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 
 fn first_match(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let found = single_search(ctx, "regexp_match", args, str_at(args, 2))?.next_match()?;
-    Ok(found.map_or(Datum::Null, |it| groups(str_at(args, 0), &it)))
+    found.map_or(Ok(Datum::Null), |it| groups(ctx, str_at(args, 0), &it))
 }
 
 fn all_matches(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
@@ -78,7 +80,7 @@ fn all_matches(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     while (all.is_empty() || str_at(args, 2).contains('g'))
         && let Some(found) = search.next_match()?
     {
-        let row = groups(str_at(args, 0), &found);
+        let row = groups(ctx, str_at(args, 0), &found)?;
         // Groups may overlap, so the rows can be far larger than the source.
         bytes += row.memory();
         check_length(ctx, bytes)?;
