@@ -74,3 +74,14 @@ fn a_function_does_not_repeat_a_large_value_without_bound() {
         ),
     ]);
 }
+
+#[test]
+fn work_that_adds_nothing_to_the_result_is_limited() {
+    assert_refused(&[
+        ("SELECT format(repeat('%2$*1$s', 1000), repeat(' ', 100000) || '0', '')", "too large"),
+        (
+            r"SELECT regexp_replace(repeat('a', 10000), 'a(b)?', repeat('\1', 10000), 'g')",
+            "limit on matching steps",
+        ),
+    ]);
+}

@@ -60,6 +60,9 @@ struct Template<'a> {
     rest: &'a str,
     /// The position of the last argument that was taken.
     taken: usize,
+    /// The total length of the arguments that were read as widths. They leave no trace in the
+    /// result, whose limit bounds all other work.
+    width_bytes: usize,
 }
 
 impl Template<'_> {
@@ -113,7 +116,11 @@ impl Template<'_> {
         let kind = ['s', 'I', 'L'].into_iter().find(|it| self.eat(*it));
         let kind = kind.ok_or_else(|| invalid("unrecognized format() type specifier"))?;
         let width = match width_at.map(|at| self.take(ctx, args, at)).transpose()?.flatten() {
-            Some(given) => int_at(&[Datum::decode_text(S::Int4, &given, &ctx.env.format)?], 0),
+            Some(given) => {
+                self.width_bytes += given.len();
+                check_length(ctx, self.width_bytes)?;
+                int_at(&[Datum::decode_text(S::Int4, &given, &ctx.env.format)?], 0)
+            }
             None => width.unwrap_or(0),
         };
         let shown = match (kind, self.take(ctx, args, position)?) {
@@ -134,7 +141,7 @@ impl Template<'_> {
 
 fn format(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let Some(rest) = args.first().and_then(Datum::as_str) else { return Ok(Datum::Null) };
-    let (mut template, mut out) = (Template { rest, taken: 0 }, String::new());
+    let (mut template, mut out) = (Template { rest, taken: 0, width_bytes: 0 }, String::new());
     while let Some((plain, specifier)) = template.rest.split_once('%') {
         out.push_str(plain);
         template.rest = specifier;

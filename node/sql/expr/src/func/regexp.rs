@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crdb_value::{Datum, Result, SqlType as S};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S};
 
 use super::builtin::t::{INT4, TEXT};
 use super::builtin::{
@@ -135,6 +135,8 @@ fn replace<const SKIPS_ADJACENT: bool>(ctx: &EvalCtx<'_>, args: &[Datum]) -> Res
     let mut search = search(ctx, args, flags)?;
     search.next = byte_of(source, start);
     let (mut out, mut copied, mut count) = (String::new(), 0, 0);
+    // References to empty groups take time, although the result does not grow.
+    let mut steps = ctx.env.node.limits.matching_steps;
     while (wanted == 0 || count < wanted)
         && let Some(found) = search.next_match()?
     {
@@ -143,6 +145,10 @@ fn replace<const SKIPS_ADJACENT: bool>(ctx: &EvalCtx<'_>, args: &[Datum]) -> Res
         if count < wanted || SKIPS_ADJACENT && count > 1 && whole == (copied..copied) {
             continue;
         }
+        steps = steps.checked_sub(str_at(args, 2).len() as u64).ok_or_else(|| {
+            let message = "regexp_replace() exceeded the limit on matching steps";
+            SqlError::new(SqlState::PROGRAM_LIMIT, message)
+        })?;
         out.extend(source.get(copied..whole.start));
         expand(ctx, &mut out, args, &found)?;
         copied = whole.end;
