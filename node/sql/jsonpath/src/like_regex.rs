@@ -15,8 +15,10 @@ use crate::budget::Budget;
 const FLAGS: &str = "ismxq";
 /// The number of compiled patterns that a thread keeps.
 const CACHE_ENTRIES: usize = 16;
-/// The steps for compiling a pattern, in addition to one for each of its bytes.
+/// The steps for compiling a pattern, in addition to those for its bytes.
 const COMPILE_STEPS: usize = 1000;
+/// The steps for compiling one byte of a pattern. The two of `\w` add hundreds of ranges.
+const COMPILE_STEPS_PER_BYTE: usize = 32;
 /// The steps of a matcher, such as DFA transitions, that count as one step of a path.
 const MATCHER_STEPS_PER_STEP: u64 = 16;
 
@@ -67,7 +69,7 @@ impl Pattern {
             let (pattern, regex) = match position.and_then(|it| cache.remove(it)) {
                 Some(entry) => entry,
                 None => {
-                    budget.spend(COMPILE_STEPS + self.source.len())?;
+                    budget.spend(COMPILE_STEPS + COMPILE_STEPS_PER_BYTE * self.source.len())?;
                     (self.clone(), self.compile()?)
                 }
             };

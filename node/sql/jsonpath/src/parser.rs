@@ -17,6 +17,9 @@ use crate::like_regex::Pattern;
 /// The maximum depth of the parser's recursion. It leaves room for the parentheses that the
 /// canonical text of the highest tree adds.
 const MAX_DEPTH: usize = 3 * MAX_HEIGHT;
+/// The maximum total length of the patterns in a path. Parsing compiles each of them, which takes
+/// microseconds for each byte of a character class.
+const MAX_PATTERN_BYTES: usize = 128 << 10;
 
 pub(crate) fn parse(text: &str) -> Result<Path> {
     let mut parser = Parser {
@@ -25,6 +28,7 @@ pub(crate) fn parse(text: &str) -> Result<Path> {
         depth: 0,
         open_filters: 0,
         open_subscripts: 0,
+        pattern_bytes: 0,
         misplaced: None,
     };
     if matches!(parser.peek()?, Token::End) {
@@ -55,6 +59,7 @@ struct Parser<'a> {
     depth: usize,
     open_filters: usize,
     open_subscripts: usize,
+    pattern_bytes: usize,
     /// The message for the first misplaced `@` or `last`. Any other error takes precedence.
     misplaced: Option<&'static str>,
 }
@@ -183,6 +188,12 @@ impl<'a> Parser<'a> {
             predicate_expr(Condition::StartsWith(left, Expr::new(prefix)?))
         } else if self.eat_keyword("like_regex")? {
             let source = self.string()?;
+            self.pattern_bytes += source.len();
+            if self.pattern_bytes > MAX_PATTERN_BYTES {
+                let message =
+                    format!("the patterns of a jsonpath exceed {MAX_PATTERN_BYTES} bytes");
+                return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
+            }
             let flags = if self.eat_keyword("flag")? { self.string()? } else { String::new() };
             predicate_expr(Condition::LikeRegex(left, Box::new(Pattern::new(source, &flags)?)))
         } else {

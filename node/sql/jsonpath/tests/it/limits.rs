@@ -60,6 +60,16 @@ fn a_path_may_have_more_patterns_than_are_cached() {
 }
 
 #[test]
+fn compiling_patterns_is_limited() {
+    let test = |bytes| format!("$ like_regex \"{}\"", "a".repeat(bytes));
+    let path = |count| vec![test(1024); count].join(" || ");
+    assert!(JsonPath::parse(&path(128)).is_ok());
+    assert_eq!(JsonPath::parse(&path(129)).unwrap_err().code, SqlState::PROGRAM_LIMIT);
+    let error = query(&test(1000), &Json::String(String::new()), steps(10_000)).unwrap_err();
+    assert_eq!(error.message, "jsonpath evaluation takes more than 10000 steps");
+}
+
+#[test]
 fn results_and_intermediate_sequences_take_memory() {
     let document = numbers(1000);
     for path in ["$", "$[*]", "$ == 1", "strict exists($[*])"] {
