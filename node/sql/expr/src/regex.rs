@@ -15,6 +15,8 @@ use super::{like, posix};
 
 /// The maximum number of PostgreSQL's patterns in a thread's cache.
 const CACHE: usize = 64;
+/// The maximum total length of those patterns, unless there is only one.
+const CACHE_BYTES: usize = 1 << 20;
 
 type Cache = HashMap<(crdb_regex::Flags, String), Rc<crdb_regex::Regex>>;
 
@@ -105,10 +107,24 @@ fn compiled(pattern: &str, flags: &str) -> Result<Rc<crdb_regex::Regex>> {
     }
     let regex = Rc::new(crdb_regex::Regex::new(pattern, key.0)?);
     COMPILED.with_borrow_mut(|all| {
-        if all.len() >= CACHE {
+        let bytes: usize = all.keys().map(|(_, it)| it.len()).sum();
+        if all.len() >= CACHE || bytes + pattern.len() > CACHE_BYTES {
             all.clear();
         }
         all.insert(key, Rc::clone(&regex));
     });
     Ok(regex)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_patterns_evict_each_other() {
+        for number in 0..3 {
+            compiled(&format!("(?#{}){number}", "x".repeat(CACHE_BYTES / 2)), "").unwrap();
+            assert_eq!(COMPILED.with_borrow(HashMap::len), 1);
+        }
+    }
 }
