@@ -85,3 +85,11 @@ fn work_that_adds_nothing_to_the_result_is_limited() {
         ),
     ]);
 }
+
+#[test]
+fn a_number_in_an_array_counts_with_the_zeros_of_its_text() {
+    assert_refused(&[
+        ("SELECT array_fill(1e-16000, ARRAY[100000])", "array size exceeds"),
+        ("SELECT ('{' || repeat('1e-16000,', 40000) || '1}')::numeric[]", "array size exceeds"),
+    ]);
+}

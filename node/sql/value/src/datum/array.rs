@@ -7,9 +7,9 @@ use super::{Datum, FormatSettings};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::SqlType;
 
-/// The maximum memory of an array that [`ArrayValue::map`] builds. Each element can grow by
-/// megabytes, as in a cast to `char(n)[]`.
-const MAPPED_BYTES_MAX: usize = 512 << 20;
+/// The maximum memory of an array that is parsed, or converted from another. Each element can grow
+/// by megabytes, as in a cast to `char(n)[]`.
+const CONVERTED_BYTES_MAX: usize = 512 << 20;
 
 /// The range of subscripts in one dimension of an array.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,18 +105,8 @@ impl ArrayValue {
 
     /// Returns the array of the same shape with each element converted to one of type `elem`.
     /// Fails with 54000 as soon as the new elements are too large together.
-    pub fn map(&self, elem: SqlType, mut f: impl FnMut(&Datum) -> Result<Datum>) -> Result<Self> {
-        let (mut items, mut bytes) = (Vec::with_capacity(self.items.len()), 0);
-        for item in &self.items {
-            let item = f(item)?;
-            bytes += item.memory();
-            if bytes > MAPPED_BYTES_MAX {
-                let message =
-                    format!("array size exceeds the maximum allowed ({MAPPED_BYTES_MAX} bytes)");
-                return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
-            }
-            items.push(item);
-        }
+    pub fn map(&self, elem: SqlType, f: impl FnMut(&Datum) -> Result<Datum>) -> Result<Self> {
+        let items = converted(&self.items, f)?;
         Ok(Self { elem, items, shape: self.shape.clone() })
     }
 
@@ -176,8 +166,24 @@ impl ArrayValue {
             None => Ok(Datum::Null),
             Some(item) => Datum::decode_text(elem, item, settings),
         };
-        Self::shaped(elem, parser.items.iter().map(decode).collect::<Result<_>>()?, &dimensions)
+        Self::shaped(elem, converted(&parser.items, decode)?, &dimensions)
     }
+}
+
+/// Converts each item to an element. Fails as soon as the elements are too large together.
+fn converted<T>(items: &[T], mut f: impl FnMut(&T) -> Result<Datum>) -> Result<Vec<Datum>> {
+    let (mut elements, mut bytes) = (Vec::with_capacity(items.len()), 0);
+    for item in items {
+        let element = f(item)?;
+        bytes += element.memory();
+        if bytes > CONVERTED_BYTES_MAX {
+            let message =
+                format!("array size exceeds the maximum allowed ({CONVERTED_BYTES_MAX} bytes)");
+            return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
+        }
+        elements.push(element);
+    }
+    Ok(elements)
 }
 
 /// Appends the items of one dimension, each of which has the dimensions `inner`.

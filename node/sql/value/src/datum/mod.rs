@@ -275,7 +275,11 @@ impl Datum {
                 Self::Text(s) | Self::JsonText(s) => s.len() + 16,
                 Self::Bits(bits) => bits.len() + 16,
                 Self::Bytes(b) | Self::Enum(_, b) => b.len() + 16,
-                Self::Decimal(d) => d.memory(),
+                // The leading zeros of `1e-16000` take no space until it is printed.
+                Self::Decimal(d) => match d.memory() {
+                    0 => 0,
+                    bytes => bytes.max(usize::try_from(d.scale()).unwrap_or(0)),
+                },
                 Self::Json(v) => v.memory(),
                 Self::Record(r) => 56 + r.values.iter().map(Self::memory).sum::<usize>(),
                 Self::Array(a) => 40 + a.items.iter().map(Self::memory).sum::<usize>(),
