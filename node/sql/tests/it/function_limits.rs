@@ -8,7 +8,7 @@ use crate::harness::{Cluster, block_on, run};
 /// Asserts that each query fails with 54000, and a message that contains the text next to it.
 fn assert_refused(cases: &[(&str, &str)]) {
     let limits = Limits { matching_steps: 20_000_000, ..Limits::default() };
-    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| local);
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| local).upgraded();
     let mut session = cluster.session(0);
     block_on(run(&mut session, "SET dialect = postgresql15")).unwrap();
     for (sql, message) in cases {
