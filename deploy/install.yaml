@@ -1609,6 +1609,15 @@ spec:
                         type: string
                       maxItems: 16
                       type: array
+                    sqlDialect:
+                      description: The dialect of new sessions in the database, by
+                        its name in SQL, such as postgresql15. It replaces dialect,
+                        which has only two of the names. If omitted, it is left as
+                        it is.
+                      maxLength: 63
+                      minLength: 1
+                      nullable: true
+                      type: string
                   required:
                   - name
                   type: object
@@ -1616,6 +1625,9 @@ spec:
                   - message: 'owner and dialect of a database need create: true'
                     rule: (has(self.create) && self.create) || (!has(self.owner) &&
                       !has(self.dialect))
+                  - message: 'sqlDialect needs create: true, and replaces dialect'
+                    rule: '!has(self.sqlDialect) || (has(self.create) && self.create
+                      && !has(self.dialect))'
                   - message: 'multiRegion needs create: true, and replaces regions
                       and partitions'
                     rule: '!has(self.multiRegion) || (has(self.create) && self.create
@@ -3686,6 +3698,10 @@ spec:
                       type: string
                     owner:
                       description: The declared owner that the state refers to.
+                      nullable: true
+                      type: string
+                    sqlDialect:
+                      description: The declared sqlDialect that the state refers to.
                       nullable: true
                       type: string
                     state:

@@ -298,6 +298,16 @@ async fn a_database_and_its_owner_wait_for_each_other_and_neither_is_dropped() -
 }
 
 #[tokio::test]
+async fn a_database_gets_the_dialect_that_it_names() -> Result<()> {
+    let shop = json!({"name": "shop", "create": true, "sqlDialect": "postgresql15"});
+    let fixture = start("named-dialect", json!({"databases": [shop]})).await?;
+    fixture.wait_for_reason("c", conditions::DATABASES_READY, "AsExpected").await?;
+    let shop = ("shop".to_owned(), ("root".to_owned(), "postgresql15".to_owned()));
+    assert_eq!(fixture.database.state().accounts.databases, [shop].into());
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_client_certificate_follows_a_rotation_of_the_ca() -> Result<()> {
     let tls = json!({"tls": {"mode": "OperatorCA", "caOverlapSeconds": 0}});
     let fixture = start("user-certificate", tls).await?;

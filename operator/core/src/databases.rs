@@ -17,15 +17,25 @@ fn created(spec: &CrdbClusterSpec) -> impl Iterator<Item = &Database> {
 
 /// Returns the status row of `database` in the given state.
 pub fn row(database: &Database, state: DatabaseState, message: String) -> DatabaseStatus {
-    let Database { name, owner, dialect, multi_region, .. } = database.clone();
+    let Database { name, owner, dialect, sql_dialect, multi_region, .. } = database.clone();
     let survival_problems = Vec::new();
-    DatabaseStatus { name, state, message, owner, dialect, multi_region, survival_problems }
+    DatabaseStatus {
+        name,
+        state,
+        message,
+        owner,
+        dialect,
+        sql_dialect,
+        multi_region,
+        survival_problems,
+    }
 }
 
 /// Returns the row that describes this very declaration, and not an earlier one of its name.
 fn find<'a>(rows: &'a [DatabaseStatus], database: &Database) -> Option<&'a DatabaseStatus> {
     rows.iter().find(|row| {
         (&row.name, &row.owner, row.dialect) == (&database.name, &database.owner, database.dialect)
+            && row.sql_dialect == database.sql_dialect
             && row.multi_region == database.multi_region
     })
 }

@@ -88,6 +88,11 @@ pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
         if !it.create && (it.owner.is_some() || it.dialect.is_some()) {
             violations.push(format!("spec.databases[{index}]: owner and dialect need create"));
         }
+        if it.sql_dialect.is_some() && (!it.create || it.dialect.is_some()) {
+            violations.push(format!(
+                "spec.databases[{index}]: sqlDialect needs create, and replaces dialect"
+            ));
+        }
         let is_placed = !it.regions.is_empty() || !it.partitions.is_empty();
         if it.multi_region.is_some() && (!it.create || is_placed) {
             violations.push(format!(

@@ -14,10 +14,11 @@ pub(crate) async fn apply_database(
     database: &Database,
 ) -> DatabaseStatus {
     let owner = database.owner.clone().unwrap_or_default();
+    let dialect = database.sql_dialect.as_deref().or(database.dialect.map(Dialect::as_str));
     let request = ApplyDatabaseRequest {
         name: database.name.clone(),
         owner: owner.clone(),
-        dialect: database.dialect.map(Dialect::as_str).unwrap_or_default().to_owned(),
+        dialect: dialect.unwrap_or_default().to_owned(),
         regions: database.multi_region.as_ref().map(|it| DatabaseRegions {
             primary: it.primary_region.clone(),
             others: it.regions.clone(),

@@ -68,6 +68,9 @@ pub struct DatabaseStatus {
     /// The declared dialect that the state refers to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dialect: Option<Dialect>,
+    /// The declared sqlDialect that the state refers to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sql_dialect: Option<String>,
     /// The declared regions that the state refers to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub multi_region: Option<MultiRegion>,

@@ -106,6 +106,10 @@ pub struct ConstraintSet {
     "owner and dialect of a database need create: true"
 ))]
 #[x_kube(validation = (
+    "!has(self.sqlDialect) || (has(self.create) && self.create && !has(self.dialect))",
+    "sqlDialect needs create: true, and replaces dialect"
+))]
+#[x_kube(validation = (
     "!has(self.multiRegion) || (has(self.create) && self.create && !has(self.regions) && !has(self.partitions))",
     "multiRegion needs create: true, and replaces regions and partitions"
 ))]
@@ -125,6 +129,11 @@ pub struct Database {
     /// The schema shows the doc comment of [`Dialect`] instead of this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dialect: Option<Dialect>,
+    /// The dialect of new sessions in the database, by its name in SQL, such as postgresql15. It
+    /// replaces dialect, which has only two of the names. If omitted, it is left as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub sql_dialect: Option<String>,
     /// The regions and the survival goal of a multi-region database, whose tables take a LOCALITY.
     /// If omitted, they are left as they are.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -215,6 +215,16 @@ fn only_a_created_database_has_an_owner_or_a_dialect() {
 }
 
 #[test]
+fn a_created_database_has_one_of_the_two_dialect_fields() {
+    let mut database = json!({"name": "d", "sqlDialect": "postgresql15"});
+    refused(create("/spec/databases", json!([database])), "sqlDialect needs create");
+    database["create"] = json!(true);
+    create("/spec/databases", json!([database])).unwrap();
+    database["dialect"] = json!("postgresql");
+    refused(create("/spec/databases", json!([database])), "replaces dialect");
+}
+
+#[test]
 fn zone_replicas_exclude_default_constraints() {
     let mut replication = json!({"zoneReplicas": {"r1-a": 2}, "default": {"numReplicas": 3}});
     create("/spec/replication", replication.clone()).unwrap();

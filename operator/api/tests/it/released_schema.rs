@@ -19,6 +19,7 @@ const HARMLESS_RULES: &[&str] = &[
     "tls.",
     "multiCluster",
     "multiRegion",
+    "sqlDialect",
     "power cannot be Stopped",
     "loadBalancerClass belong to",
     "owner and dialect of a database",
