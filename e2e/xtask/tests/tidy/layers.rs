@@ -23,7 +23,7 @@ const SQL_RUNTIME: Layers = &[
     &["planted", "timer"],
     &["audit_log", "kv", "memory"],
     &["catalog_cache", "temp"],
-    &["activity", "statement_stats", "stale_tables"],
+    &["activity", "statement_stats", "stale_tables", "usage"],
     &["jobs"],
     &["node"],
     &["advisory", "audit", "cancel", "cluster_settings", "edit_key", "sequences"],

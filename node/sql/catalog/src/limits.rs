@@ -424,6 +424,8 @@ crdb_settings::limits! {
         pub recent_events: u64 = 250, min 250;
         /// The maximum number of fingerprints with statistics. The least recent ones are evicted.
         pub statement_stats: usize = 2000, min 1;
+        /// The number of new usage counters after which a node removes those of dropped objects.
+        pub usage_prune_interval: usize = 10_000, min 16;
         /// The length in bytes to which the plan of a fingerprint is truncated.
         pub statement_plan_bytes: usize = 2000, min 0;
         /// The interval at which the plan of a fingerprint is sampled again.

@@ -23,6 +23,7 @@ use crate::node::NodeRuntime;
 use crate::schema_txn::SchemaTxn;
 use crate::sequences::SessionSequences;
 use crate::stale_tables::StaleTables;
+use crate::usage::{SessionUsage, UsageCounter, UsageKey};
 
 /// The session state that statements can read.
 #[derive(Clone)]
@@ -49,6 +50,8 @@ pub struct SessionEffects {
     /// The tables that the transaction has written or left to be analyzed. The node learns of
     /// them at its end, because an earlier refresh would not see its rows.
     pub stale_tables: StaleTables,
+    /// The scans and written rows of the transaction.
+    pub usage: SessionUsage,
     pub statements: NamedStatements,
     pub cursors: CursorList,
     /// Whether the running statement did something that must not be repeated by an automatic retry.
@@ -91,11 +94,27 @@ impl SessionEffects {
 }
 
 impl SessionInfo {
-    /// Passes the stale tables of a transaction that has ended on to the node.
-    pub fn report_stale_tables(&self, has_committed: bool) {
+    /// Passes the stale tables and the usage of a transaction that has ended on to the node.
+    pub fn report_transaction(&self, has_committed: bool) {
         for (table, mut staleness) in self.effects.stale_tables.take() {
             staleness.changed_rows *= u64::from(has_committed);
             self.node.stale_tables.add(table, staleness);
+        }
+        let counter = if has_committed { UsageCounter::Commits } else { UsageCounter::Rollbacks };
+        if let Some(database) =
+            self.env.catalog.as_ref().and_then(|it| it.database(&self.env.database))
+        {
+            self.effects.usage.add(UsageKey::new(counter, database.id), 1);
+        }
+        if self.node.usage.absorb(&self.effects.usage)
+            && let Some(catalog) = self.node.catalog().latest()
+        {
+            self.node.usage.prune(|key| match catalog.table_by_id(key.object) {
+                Some(table) => {
+                    key.index == 0 || table.elements.visible_indexes().any(|it| it.oid == key.index)
+                }
+                None => catalog.database_by_id(key.object).is_some(),
+            });
         }
     }
 

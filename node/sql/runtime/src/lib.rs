@@ -8,7 +8,7 @@
 //! | `advisory`, `audit`, `cancel`, `sequences` | advisory locks, events, cancellation, counters |
 //! | `node` | the handles that all work on a node shares |
 //! | `jobs` | the records of jobs, and the loop that runs them |
-//! | `activity`, `statement_stats`, `stale_tables` | sessions, statistics, and their refresh |
+//! | `activity`, `statement_stats`, `stale_tables`, `usage` | sessions, statistics and counters |
 //! | `catalog_cache`, `temp` | catalog versions and their pins, temporary storage |
 //! | `kv`, `memory`, `audit_log`, `timer` | KV batches and errors, memory accounting, sleeping |
 
@@ -36,4 +36,5 @@ pub mod stale_tables;
 pub mod statement_stats;
 pub mod temp;
 pub mod timer;
+pub mod usage;
 pub mod yield_budget;

@@ -27,6 +27,7 @@ use crate::stale_tables::StaleTables;
 use crate::statement_stats::{Latencies, StatementStats};
 use crate::temp::{TempSpace, TempStorage, TempUsage};
 use crate::timer::Timer;
+use crate::usage::NodeUsage;
 
 /// The configuration and dependencies of a node's SQL layer.
 pub struct SqlNodeConfig {
@@ -92,6 +93,7 @@ pub struct NodeRuntime {
     pub plans: PlanCache,
     pub activity: Arc<Registry>,
     pub statement_stats: Arc<StatementStats>,
+    pub usage: NodeUsage,
     peers: Arc<OnceLock<Arc<dyn SqlPeers>>>,
     pub(crate) stores: Box<ListStores>,
     catalog: Catalog,
@@ -141,6 +143,7 @@ impl NodeRuntime {
                 Arc::clone(&config.settings),
                 limits,
             ),
+            usage: NodeUsage::new(clock.wall_nanos() / 1000, limits.usage_prune_interval),
             clock,
             timer: config.timer,
             limits,

@@ -234,7 +234,7 @@ impl Session {
     /// Commits the open transaction. After an error it is still open but cannot commit.
     pub(super) async fn commit(&mut self, cancel: &CancelFlag) -> Result<()> {
         self.commit_open(cancel).await?;
-        self.info.report_stale_tables(true);
+        self.info.report_transaction(true);
         let open = self.txn.take();
         // The transaction has committed, so a cancellation must no longer fail the statement.
         let committed = self.write_flag.raise();
@@ -296,7 +296,7 @@ impl Session {
             self.info.effects.locks.end_transaction().await;
         }
         let Some(open) = self.txn.take() else { return Vec::new() };
-        self.info.report_stale_tables(open.released);
+        self.info.report_transaction(open.released);
         let changed = if open.released {
             self.end_variable_scope(ScopeEnd::Commit)
         } else {

@@ -68,7 +68,7 @@ impl Session {
             let mut kv_slot = Some(kv);
             let error = match run.plan(&plan, &mut kv_slot, None).await {
                 Ok(PlanResult::Complete(mut result)) => {
-                    self.info.report_stale_tables(true);
+                    self.info.report_transaction(true);
                     result.columns.clone_from(&prepared.columns);
                     return Ok(Execution::Complete(result));
                 }
@@ -93,7 +93,7 @@ impl Session {
                 kv.rollback().await;
             }
             drop(pin);
-            self.info.report_stale_tables(false);
+            self.info.report_transaction(false);
             let resolved = kv_slot.as_ref().and_then(crdb_kv::Txn::resolved_timestamp);
             // Each attempt is older than the one before, and as old as one replica or intent.
             if let Some(timestamp) =

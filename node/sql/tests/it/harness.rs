@@ -224,6 +224,7 @@ impl SqlPeers for Peers {
         let inspect = move |sql: &SqlNode| Inspection {
             statements: statements(sql).unwrap_or_default(),
             locks: locks.clone().unwrap_or_default(),
+            usage: query.usage.then(|| sql.runtime.usage.report()),
             ..Inspection::default()
         };
         self.call_peer(node, inspect).boxed()

@@ -66,6 +66,7 @@ mod stored_names;
 mod stored_views;
 mod temporary_tables;
 mod transactions;
+mod usage_counters;
 mod variable_scope;
 mod version_gate;
 mod views_and_enums;

@@ -150,8 +150,9 @@ impl PeerHandler for NodePeerHandler {
         Box::pin(async move {
             let member = self.slot.member().ok_or_else(|| Status::unavailable(STARTING))?;
             let statements = query.statements.then(|| member.sql.runtime.statement_stats());
+            let usage = query.usage.then(|| member.sql.runtime.usage.report());
             let local = member.inspector.local.inspect(query).await.map_err(Status::unavailable)?;
-            Ok(Inspection { statements: statements.unwrap_or_default(), ..local })
+            Ok(Inspection { statements: statements.unwrap_or_default(), usage, ..local })
         })
     }
 

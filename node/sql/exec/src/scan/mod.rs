@@ -21,6 +21,7 @@ mod passes;
 mod pushdown;
 mod pushed;
 mod ranges;
+mod usage;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,6 +40,7 @@ pub(super) use self::deferred_lock::LockOp;
 use self::index_join::IndexJoin;
 use self::merged::MergedReader;
 use self::pushed::{Consumer, PushedScan};
+use self::usage::count_scan;
 use super::ExecCtx;
 use super::batch::{retain_matching, row_count};
 use super::context::{LookupSizer, ScanKey};
@@ -288,6 +290,7 @@ impl<'p> ScanOp<'p> {
     }
 
     async fn start(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        count_scan(ctx, self.scan, self.narrowed.is_some());
         let mut spans = match (self.narrowed.take(), &self.scan.access) {
             _ if self.scan.is_ruled_out(&ctx.eval()) => Vec::new(),
             (Some(spans), _) => {
@@ -575,6 +578,7 @@ pub(super) async fn read_point(
 ) -> Result<Option<Row>> {
     ctx.cancel.check()?;
     let Point::Key(key) = point else { return Ok(None) };
+    count_scan(ctx, scan, false);
     ctx.has_foreign_rows |=
         !scan.foreign_spans.is_empty() && scan.is_foreign(&Span::point(key.clone()));
     let locks = ReadLocks::new(ctx, &scan.table, scan.lock)?;

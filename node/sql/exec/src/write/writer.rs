@@ -10,6 +10,7 @@ use crdb_keys::Key;
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::encoding::encode_row_key;
 use crdb_sql_plan::physical::TableRules;
+use crdb_sql_runtime::usage::{UsageCounter, UsageKey};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 use futures::FutureExt as _;
 
@@ -44,6 +45,18 @@ pub(super) enum Changes<'a> {
     Delete(&'a [Row]),
 }
 
+impl Changes<'_> {
+    /// Returns the usage counter for the changes, and their number.
+    fn usage(&self) -> (UsageCounter, usize) {
+        match self {
+            Self::Insert { rows, .. } => (UsageCounter::InsertedRows, rows.len()),
+            Self::Update { rows, .. } => (UsageCounter::UpdatedRows, rows.len()),
+            Self::UpdateInPlace(..) | Self::Overwrite(..) => (UsageCounter::UpdatedRows, 1),
+            Self::Delete(rows) => (UsageCounter::DeletedRows, rows.len()),
+        }
+    }
+}
+
 /// Writes or stages changes. Returns the new rows whose primary key an update has changed.
 pub(super) async fn write_rows(
     ctx: &mut ExecCtx<'_>,
@@ -51,6 +64,11 @@ pub(super) async fn write_rows(
     changes: Changes<'_>,
 ) -> Result<Vec<Row>> {
     let table = &rules.table;
+    // Staged changes pass here a second time, when they are written.
+    if ctx.staged.is_none() {
+        let (counter, rows) = changes.usage();
+        ctx.info.effects.usage.add(UsageKey::new(counter, table.id), rows as u64);
+    }
     match changes {
         changes if ctx.staged.is_some() => Box::pin(stage(ctx, table, changes)).await?,
         Changes::Insert { keys, rows, checks_keys } => {

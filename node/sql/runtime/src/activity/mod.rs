@@ -73,7 +73,7 @@ pub trait SqlPeers: Send + Sync + 'static {
     /// like [`Self::sessions`].
     fn replicas(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<RangeDescriptor>, String>>;
 
-    /// Reports state from the memory of a node. This node reports everything but its statements.
+    /// Reports state from the memory of a node. This node omits its statements and usage.
     /// Fails like [`Self::sessions`], and at once for a node that is not live.
     fn inspect(
         &self,
