@@ -76,6 +76,10 @@ const STATEMENTS: &[(&str, &str)] = &[
         "INSERT INTO table [(column, ...)] {VALUES (expression, ...), ... | select}\n    [RETURNING expression, ...]",
     ),
     (
+        "MERGE",
+        "MERGE INTO table USING source ON condition\n    {WHEN MATCHED [AND condition] THEN {UPDATE SET column = expression, ... | DELETE | DO NOTHING}\n    | WHEN NOT MATCHED [AND condition] THEN\n        {INSERT [(column, ...)] VALUES (expression, ...) | DO NOTHING}} ...",
+    ),
+    (
         "REVOKE",
         "REVOKE {ALL | privilege, ...} ON {DATABASE | SCHEMA | TABLE | SEQUENCE} name, ...\n    FROM role, ... [CASCADE]\nREVOKE SYSTEM privilege, ... FROM role, ...\nREVOKE role, ... FROM role, ...",
     ),

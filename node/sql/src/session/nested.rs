@@ -22,9 +22,10 @@ fn check_kind(statement: &Statement) -> Result<()> {
         Statement::Query(_)
         | Statement::Insert(_)
         | Statement::Update(_)
-        | Statement::Delete(_) => Ok(()),
+        | Statement::Delete(_)
+        | Statement::Merge(_) => Ok(()),
         _ => Err(SqlError::unsupported("a nested statement of this kind")
-            .with_hint("Only a query, INSERT, UPSERT, UPDATE or DELETE can be nested.")),
+            .with_hint("Only a query, INSERT, UPSERT, UPDATE, DELETE or MERGE can be nested.")),
     }
 }
 

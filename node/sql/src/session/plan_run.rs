@@ -137,6 +137,7 @@ impl PlanRun<'_> {
             StatementPlan::Insert(_) => "INSERT 0",
             StatementPlan::Update(_) => "UPDATE",
             StatementPlan::Delete(_) => "DELETE",
+            StatementPlan::Merge(_) => "MERGE",
             _ => "SELECT",
         };
         let tag = counted_tag(command, count);

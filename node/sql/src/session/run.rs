@@ -423,6 +423,7 @@ impl Session {
             StatementPlan::Insert(_) => "INSERT",
             StatementPlan::Update(_) => "UPDATE",
             StatementPlan::Delete(_) => "DELETE",
+            StatementPlan::Merge(_) => "MERGE",
             StatementPlan::Query(query) if query.locks_rows => "SELECT FOR UPDATE",
             _ if plan.writes().next().is_some() => "SELECT",
             _ => return Ok(()),

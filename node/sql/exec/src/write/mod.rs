@@ -1,4 +1,4 @@
-//! INSERT, UPSERT, UPDATE and DELETE, which turn rows into writes in the transaction's buffer.
+//! INSERT, UPSERT, UPDATE, DELETE and MERGE, which turn rows into a transaction's buffered writes.
 //!
 //! A new key is checked by a locking read that also locks an absent key, so a duplicate fails the
 //! statement at once. The write itself always requires the key to be absent, which lets three cases
@@ -24,6 +24,7 @@ mod conflict;
 mod entries;
 mod foreign_key;
 mod insert;
+mod merge;
 mod policy;
 mod problem;
 mod regions;

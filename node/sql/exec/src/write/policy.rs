@@ -14,6 +14,8 @@ pub(super) enum CheckedRow {
     New,
     /// The existing row that an ON CONFLICT would update.
     Conflicting,
+    /// The existing row that a MERGE would update or delete.
+    Target,
 }
 
 /// Fails with 42501 unless a row passes all checks.
@@ -32,9 +34,10 @@ pub(super) async fn check_policies(
         };
         if !passes {
             let name = name.as_ref().map(|it| format!(" \"{it}\"")).unwrap_or_default();
-            let side = if kind == CheckedRow::Conflicting { " (USING expression)" } else { "" };
+            let side = if kind == CheckedRow::New { "" } else { " (USING expression)" };
+            let which = if kind == CheckedRow::Target { "target" } else { "new" };
             let error = denied(format!(
-                "new row violates row-level security policy{name}{side} for table \"{}\"",
+                "{which} row violates row-level security policy{name}{side} for table \"{}\"",
                 table.name
             ));
             let catalog = ctx.info.env.catalog.as_ref();

@@ -9,8 +9,8 @@
 //!
 //! Invariants:
 //! 1. Nothing is written until the last part has read all its rows.
-//! 2. A stored row is changed at most once. Later parts skip it, so every staged old row is still
-//!    the stored one when its index entries are removed.
+//! 2. A stored row is changed at most once. Later parts skip it, and a MERGE fails, so every
+//!    staged old row is still the stored one when its index entries are removed.
 //! 3. ON CONFLICT treats the rows that earlier parts have added as its own, and those that they
 //!    have removed as absent.
 //! 4. Referential actions and checks run after the last write.
@@ -22,10 +22,12 @@ use crdb_sql_plan::physical::{StagedPart, StagedPlan, StatementPlan, WriteRules}
 use crdb_sql_runtime::memory::HeldBytes;
 use crdb_sql_runtime::temp::{Run, StoredRows};
 use crdb_value::{Result, Row, SqlError};
+use futures::FutureExt as _;
 
 use super::cascade::{finish_statement, run_actions};
 use super::change::{run_delete, run_update};
 use super::insert::run_insert;
+use super::merge::run_merge;
 use super::rows::WriteOutcome;
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
@@ -69,6 +71,7 @@ async fn run_part(ctx: &mut ExecCtx<'_>, part: &StagedPart) -> Result<WriteOutco
         StatementPlan::Insert(insert) => run_insert(ctx, insert).await?,
         StatementPlan::Update(update) => run_update(ctx, update).await?,
         StatementPlan::Delete(delete) => run_delete(ctx, delete).await?,
+        StatementPlan::Merge(merge) => run_merge(ctx, merge).boxed().await?,
         _ => return Err(SqlError::internal("a utility statement was staged")),
     };
     if let Some(staged) = &mut ctx.staged {

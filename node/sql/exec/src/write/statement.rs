@@ -7,6 +7,7 @@ use futures::FutureExt as _;
 use super::cascade::finish_statement;
 use super::change::{run_delete, run_update};
 use super::insert::run_insert;
+use super::merge::run_merge;
 use super::rows::{WriteOutcome, commit_statement};
 use super::staged::run_staged;
 use crate::ExecCtx;
@@ -44,6 +45,7 @@ async fn write(
         StatementPlan::Insert(insert) => (&insert.rules, run_insert(ctx, insert).await?),
         StatementPlan::Update(update) => (&update.rules, run_update(ctx, update).await?),
         StatementPlan::Delete(delete) => (&delete.rules, run_delete(ctx, delete).await?),
+        StatementPlan::Merge(merge) => (&merge.rules, run_merge(ctx, merge).boxed().await?),
         StatementPlan::Staged(staged) => {
             let outcome = run_staged(ctx, staged, deferred).boxed().await?;
             if commits {

@@ -18,6 +18,7 @@ impl Display for Statement {
             Statement::Insert(insert) => insert.fmt(f),
             Statement::Update(update) => update.fmt(f),
             Statement::Delete(delete) => delete.fmt(f),
+            Statement::Merge(merge) => merge.fmt(f),
             Statement::CreateDatabase(create) => {
                 let exists = if create.if_not_exists { "IF NOT EXISTS " } else { "" };
                 write!(f, "CREATE DATABASE {exists}{}", create.name)?;
@@ -146,6 +147,7 @@ impl Display for DataStatement {
             Self::Insert(insert) => insert.fmt(f),
             Self::Update(update) => update.fmt(f),
             Self::Delete(delete) => delete.fmt(f),
+            Self::Merge(merge) => merge.fmt(f),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::grouping::Grouping;
 use super::show::ShowStatement;
-use super::{Expr, FunctionCall, Ident, ObjectName, Pos, TypeName, WindowSpec};
+use super::{Expr, FunctionCall, Ident, Merge, ObjectName, Pos, TypeName, WindowSpec};
 
 /// A query with its outer clauses.
 #[derive(Clone, Debug)]
@@ -319,7 +319,7 @@ pub enum LockStrength {
     Update,
 }
 
-/// A query or a data change: the statements that can be the body of a CTE.
+/// A query or a data change. All but MERGE can be the body of a CTE.
 #[derive(Clone, Debug)]
 pub enum DataStatement {
     /// SELECT, VALUES, TABLE, set operations.
@@ -330,6 +330,8 @@ pub enum DataStatement {
     Update(Box<Update>),
     /// DELETE.
     Delete(Box<Delete>),
+    /// MERGE.
+    Merge(Box<Merge>),
 }
 
 /// INSERT or UPSERT.

@@ -5,10 +5,10 @@ use super::{
     AccessStatement, AddPrimaryKey, AlterLocality, AlterRegions, AlterSequence, AlterTable,
     AsQuery, Cancel, CancelIds, ColumnDef, ConfigureZone, Copy, CreateIndex, CreateSchema,
     CreateSequence, DataStatement, DatabaseRegions, Delete, DropBehavior, DropIndex, DropSchema,
-    DropSequence, Expr, Ident, Insert, LikeClause, Locality, ObjectName, OnCommit, PartitionBy,
-    Persistence, Pos, Query, Relocate, RenameDatabase, RenameSchema, Repartition, RoleSpec,
-    Scatter, SetConstraints, SetSchema, SetValue, Show, SplitAt, TableConstraint, UnsplitAt,
-    Unsupported, Update,
+    DropSequence, Expr, Ident, Insert, LikeClause, Locality, Merge, ObjectName, OnCommit,
+    PartitionBy, Persistence, Pos, Query, Relocate, RenameDatabase, RenameSchema, Repartition,
+    RoleSpec, Scatter, SetConstraints, SetSchema, SetValue, Show, SplitAt, TableConstraint,
+    UnsplitAt, Unsupported, Update,
 };
 
 /// One statement.
@@ -22,6 +22,8 @@ pub enum Statement {
     Update(Box<Update>),
     /// DELETE.
     Delete(Box<Delete>),
+    /// MERGE.
+    Merge(Box<Merge>),
     /// CREATE DATABASE.
     CreateDatabase(CreateDatabase),
     /// DROP DATABASE.
@@ -193,6 +195,7 @@ impl From<DataStatement> for Statement {
             DataStatement::Insert(insert) => Self::Insert(insert),
             DataStatement::Update(update) => Self::Update(update),
             DataStatement::Delete(delete) => Self::Delete(delete),
+            DataStatement::Merge(merge) => Self::Merge(merge),
         }
     }
 }

@@ -71,6 +71,7 @@ fn query(cursor: &mut Cursor<'_>) -> Result<Box<Statement>> {
         Statement::Insert(insert) => Some(&insert.returning),
         Statement::Update(update) => Some(&update.returning),
         Statement::Delete(delete) => Some(&delete.returning),
+        Statement::Merge(_) => return Err(ParseError::unsupported("MERGE in COPY", pos)),
         _ => None,
     };
     if returning.is_some_and(Vec::is_empty) {

@@ -9,7 +9,7 @@ use crate::ast::{
 use crate::error::Result;
 use crate::lexer::Token;
 
-const OVERRIDINGS: [(&[&str], Overriding); 2] = [
+pub(super) const OVERRIDINGS: [(&[&str], Overriding); 2] = [
     (&["OVERRIDING", "SYSTEM", "VALUE"], Overriding::SystemValue),
     (&["OVERRIDING", "USER", "VALUE"], Overriding::UserValue),
 ];
@@ -110,7 +110,7 @@ impl Cursor<'_> {
     }
 
     /// Parses `SET target = value, ...`.
-    fn assignments(&mut self) -> Result<Vec<Assignment>> {
+    pub(super) fn assignments(&mut self) -> Result<Vec<Assignment>> {
         self.expect_word("SET")?;
         self.comma_separated(|cursor| {
             let target = match cursor.at(Token::LParen) {
@@ -129,7 +129,7 @@ impl Cursor<'_> {
         })
     }
 
-    fn target_column(&mut self) -> Result<Ident> {
+    pub(super) fn target_column(&mut self) -> Result<Ident> {
         let column = self.ident()?;
         self.refuse(&["["], "an element of an array in a list of columns")?;
         Ok(column)

@@ -27,7 +27,7 @@ impl Cursor<'_> {
     }
 
     /// Parses an item with the joins that follow it.
-    fn table_expr(&mut self) -> Result<TableExpr> {
+    pub(super) fn table_expr(&mut self) -> Result<TableExpr> {
         self.nested(|cursor| {
             let (mut left, mut chain) = (cursor.table_primary()?, 0);
             cursor.statement_clauses()?;
@@ -123,7 +123,7 @@ impl Cursor<'_> {
         Ok(TableExpr::Table(TableRef { name, alias: self.table_alias()?, index_hint, ordinality }))
     }
 
-    /// Parses the table of an UPDATE or DELETE.
+    /// Parses the table of an UPDATE, DELETE or MERGE.
     pub(super) fn target_table(&mut self) -> Result<TableRef> {
         let (name, index_hint) = (self.table_name()?, self.index_hint()?);
         let alias = if self.at_word("SET") { None } else { self.table_alias()? };

@@ -23,6 +23,7 @@ mod inspect;
 mod literal;
 mod lock;
 mod materialized_view;
+mod merge;
 mod name;
 mod partition;
 mod password;
@@ -142,7 +143,8 @@ fn finish(cursor: &mut Cursor<'_>) -> Result<()> {
 fn parse_statement(cursor: &mut Cursor<'_>) -> Result<Statement> {
     Ok(match cursor.peek_word().as_deref() {
         Some(
-            "SELECT" | "VALUES" | "WITH" | "TABLE" | "INSERT" | "UPSERT" | "UPDATE" | "DELETE",
+            "SELECT" | "VALUES" | "WITH" | "TABLE" | "INSERT" | "UPSERT" | "UPDATE" | "DELETE"
+            | "MERGE",
         ) => cursor.data_statement()?.into(),
         None if cursor.at(Token::LParen) => cursor.data_statement()?.into(),
         Some("BACKUP" | "RESTORE" | "CREATE" | "ALTER" | "DROP" | "PAUSE" | "RESUME")

@@ -24,7 +24,7 @@ const LOCK_STRENGTHS: [(&[&str], LockStrength); 4] = [
 ];
 
 impl Cursor<'_> {
-    /// Parses a whole query, INSERT, UPSERT, UPDATE or DELETE.
+    /// Parses a whole query, INSERT, UPSERT, UPDATE, DELETE or MERGE.
     pub(super) fn data_statement(&mut self) -> Result<DataStatement> {
         let mut statement = self.query_or_write()?;
         self.statement_clauses()?;
@@ -52,11 +52,11 @@ impl Cursor<'_> {
     fn query_or_write(&mut self) -> Result<DataStatement> {
         self.nested(|cursor| {
             let with = cursor.with()?;
-            cursor.refuse(&["MERGE"], "MERGE")?;
             Ok(match cursor.peek_word().as_deref() {
                 Some("INSERT" | "UPSERT") => DataStatement::Insert(cursor.insert(with)?),
                 Some("UPDATE") => DataStatement::Update(cursor.update(with)?),
                 Some("DELETE") => DataStatement::Delete(cursor.delete(with)?),
+                Some("MERGE") => DataStatement::Merge(cursor.merge(with)?),
                 _ => DataStatement::Query(cursor.query_after(with)?),
             })
         })
@@ -76,6 +76,7 @@ impl Cursor<'_> {
         let pos = self.pos();
         match self.inner_statement()? {
             DataStatement::Query(query) => Ok(query),
+            DataStatement::Merge(_) => Err(ParseError::syntax("MERGE is not allowed here", pos)),
             _ => Err(ParseError::unsupported("INSERT, UPDATE or DELETE inside a query", pos)),
         }
     }

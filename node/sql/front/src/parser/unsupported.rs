@@ -14,7 +14,6 @@ const HEADS: &[(&str, Option<&str>)] = &[
     ("IMPORT", None),
     ("LISTEN", None),
     ("LOAD", None),
-    ("MERGE", Some("Use INSERT, UPDATE and DELETE.")),
     ("NOTIFY", None),
     ("SCRUB", Some("Use INSPECT.")),
     ("SECURITY", None),

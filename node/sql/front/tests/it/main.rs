@@ -58,6 +58,7 @@ fn reparses(statement: &Statement) -> bool {
         | Statement::Insert(_)
         | Statement::Update(_)
         | Statement::Delete(_)
+        | Statement::Merge(_)
         | Statement::Access(_)
         | Statement::CreateSchema(_)
         | Statement::DropSchema(_)

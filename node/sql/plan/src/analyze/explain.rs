@@ -30,7 +30,7 @@ impl Analyzer<'_> {
             | StatementPlan::Explain(_)
             | StatementPlan::ExplainAnalyze(_) => {
                 return Err(SqlError::unsupported("EXPLAIN ANALYZE of this statement")
-                    .with_hint("It takes a query, INSERT, UPSERT, UPDATE or DELETE."));
+                    .with_hint("It takes a query, INSERT, UPSERT, UPDATE, DELETE or MERGE."));
             }
             plan => StatementPlan::ExplainAnalyze(explained(plan)),
         };

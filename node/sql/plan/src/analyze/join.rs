@@ -149,23 +149,31 @@ impl Analyzer<'_> {
         let ast::JoinConstraint::On(condition) = &written.constraint else {
             return Ok((join.into(), scope));
         };
+        let condition = self.join_condition(&mut scope, condition)?;
+        Ok((self.join_on(join, condition)?, scope))
+    }
+
+    /// Analyzes an ON condition. `scope` has the columns of both sides.
+    pub(super) fn join_condition(&mut self, scope: &mut Scope, e: &ast::Expr) -> Result<Raw> {
+        self.condition(scope, e, Clause::Plain("JOIN conditions"), "JOIN/ON")
+    }
+
+    /// Completes a join with its ON condition.
+    pub(super) fn join_on(&mut self, mut join: Join, condition: Raw) -> Result<Node> {
         let mut parts = Vec::new();
-        self.condition(&mut scope, condition, Clause::Plain("JOIN conditions"), "JOIN/ON")?
-            .conjuncts(&mut parts);
+        condition.conjuncts(&mut parts);
         // Correlated subqueries are costly, so they run only for pairs that pass the other
         // conditions.
         let (late, early): (Vec<Raw>, Vec<Raw>) = parts.into_iter().partition(needs_apply);
         join.conditions = self.lower_all_uncorrelated(early, "ON")?;
         match Raw::all_of(late) {
-            Some(late) if join.kind == JoinKind::Inner => {
-                return Ok((self.filter(join.into(), late)?, scope));
-            }
+            Some(late) if join.kind == JoinKind::Inner => return self.filter(join.into(), late),
             Some(mut late) => {
                 join.subquery_filter = Some((self.extract_items([&mut late])?, lower(late)?))
             }
             None => {}
         }
-        Ok((join.into(), scope))
+        Ok(join.into())
     }
 
     /// Adds a hidden constant to the nullable side of an outer join, unless that has a NOT NULL

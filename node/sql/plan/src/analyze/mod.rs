@@ -37,6 +37,7 @@ mod locality;
 mod locked_items;
 mod locking;
 mod materialized_view;
+mod merge;
 mod missing_catalogs;
 mod mutability;
 mod names;
@@ -349,12 +350,13 @@ impl<'a> Analyzer<'a> {
             ast::Statement::Insert(insert) => self.top_level(|this| this.insert(insert)),
             ast::Statement::Update(update) => self.top_level(|this| this.update(update)),
             ast::Statement::Delete(delete) => self.top_level(|this| this.delete(delete)),
+            ast::Statement::Merge(merge) => self.top_level(|this| this.merge(merge)),
             ast::Statement::Explain(explain) => self.explain(explain),
             _ => Ok((StatementPlan::Utility, None)),
         }
     }
 
-    /// Resolves the target table of an INSERT, UPDATE or DELETE. Only an internal statement may
+    /// Resolves the target table of a statement that writes. Only an internal statement may
     /// write a materialized view.
     fn writable_table(
         &mut self,

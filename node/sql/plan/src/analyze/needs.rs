@@ -141,7 +141,9 @@ pub fn statement_needs(statement: &Statement) -> Option<Vec<Need>> {
         // These check each role, object, job or session when they have found it.
         S::Access(_) | S::ControlJobs(_) | S::Cancel(_) => Vec::new(),
         // Their plans list the needs.
-        S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Explain(_) => Vec::new(),
+        S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Merge(_) | S::Explain(_) => {
+            Vec::new()
+        }
         // The statements that they run check their own needs.
         S::Declare(_) | S::Execute(_) | S::Prepare(_) => return None,
         S::Fetch(_) | S::Close(_) | S::Unsupported(_) => return None,

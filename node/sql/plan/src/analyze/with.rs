@@ -97,12 +97,15 @@ impl Analyzer<'_> {
         let itself = Cte::SelfReference { work_table: None, depth: 0 };
         let name = cte.alias.name.value.clone();
         self.ctes.push(HashMap::from_iter(recursive.then_some((name, itself))));
-        let analyzed = match &cte.statement {
-            ast::DataStatement::Insert(insert) => self.insert(insert),
-            ast::DataStatement::Update(update) => self.update(update),
-            ast::DataStatement::Delete(delete) => self.delete(delete),
-            ast::DataStatement::Query(_) => Err(SqlError::internal("a query is not a write")),
-        };
+        let analyzed =
+            match &cte.statement {
+                ast::DataStatement::Insert(insert) => self.insert(insert),
+                ast::DataStatement::Update(update) => self.update(update),
+                ast::DataStatement::Delete(delete) => self.delete(delete),
+                ast::DataStatement::Merge(_) => Err(SqlError::unsupported("MERGE in a WITH query")
+                    .with_position(cte.alias.name.pos.0)),
+                ast::DataStatement::Query(_) => Err(SqlError::internal("a query is not a write")),
+            };
         self.ctes.pop();
         let (plan, columns) = analyzed?;
         // The executor provides the rows, so the plan inside never runs.
@@ -319,6 +322,7 @@ fn staged_part(mut plan: StatementPlan, number: Option<usize>) -> StagedPart {
         StatementPlan::Insert(insert) => Some(&mut insert.query),
         StatementPlan::Update(update) => Some(&mut update.query),
         StatementPlan::Delete(delete) => Some(&mut delete.query),
+        StatementPlan::Merge(merge) => Some(&mut merge.query),
         _ => None,
     };
     let slots = query.map(|query| std::mem::take(&mut query.slots)).unwrap_or_default();

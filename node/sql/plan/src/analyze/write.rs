@@ -48,13 +48,13 @@ pub(super) fn target(table: &TableDesc, name: &ast::Ident) -> Result<usize> {
 }
 
 /// Resolves the columns of an INSERT, which without a list are all that `*` stands for.
-fn insert_targets(insert: &ast::Insert, table: &TableDesc) -> Result<Vec<usize>> {
-    if insert.columns.is_empty() {
+pub(super) fn insert_targets(names: &[ast::Ident], table: &TableDesc) -> Result<Vec<usize>> {
+    if names.is_empty() {
         let columns = table.columns.iter().enumerate();
         return Ok(columns.filter(|(_, it)| !it.hidden).map(|(at, _)| at).collect());
     }
     let mut targets = Vec::new();
-    for name in &insert.columns {
+    for name in names {
         let at = target(table, name)?;
         if targets.contains(&at) {
             return Err(SqlError::new(
@@ -90,7 +90,7 @@ fn type_mismatch_error(column: &ColumnDesc, found: SqlType) -> SqlError {
 
 impl Analyzer<'_> {
     /// Applies an assignment cast to a column's type.
-    fn assign(&mut self, typed: Typed, column: &ColumnDesc) -> Result<Raw> {
+    pub(super) fn assign(&mut self, typed: Typed, column: &ColumnDesc) -> Result<Raw> {
         // An array without a typed item takes the column's type.
         let typed = match (typed.expr, column.spec.ty) {
             (Raw::Const(Datum::Array(array)), ty @ SqlType::Array(elem))
@@ -188,10 +188,11 @@ impl Analyzer<'_> {
         let run_as = if insert.fills_new_table { RunAs::Invoker } else { self.run_as };
         let privilege = if table.is_materialized() { 0 } else { INSERT };
         let table = Arc::clone(table.require(&mut self.needs, run_as, privilege));
-        let targets = insert_targets(insert, &table)?;
+        let targets = insert_targets(&insert.columns, &table)?;
         let named = !insert.columns.is_empty();
         let (query, targets) = self.insert_source(&table, &insert.source, targets, named)?;
-        let ignored = identity_overrides(insert, &table, &targets)?;
+        let ignored =
+            identity_overrides(insert.overriding, &table, &targets, |nth| is_default(insert, nth))?;
         let mut sources = vec![None; table.columns.len()];
         for (i, at) in targets.iter().enumerate() {
             if let Some(source) = sources.get_mut(*at).filter(|_| !ignored.contains(at)) {
@@ -490,20 +491,25 @@ fn generated_always_error(message: String, column: &ColumnDesc) -> SqlError {
         .with_detail(format!("Column \"{}\" is {kind}.", column.name))
 }
 
-/// Checks the values that an INSERT gives for identity and generated columns, and returns the
-/// columns whose values are ignored.
-fn identity_overrides(
-    insert: &ast::Insert,
-    table: &TableDesc,
-    targets: &[usize],
-) -> Result<Vec<usize>> {
-    let is_default = |nth: usize| match &insert.source {
+/// Whether the value number `nth` is DEFAULT in every row of an INSERT.
+fn is_default(insert: &ast::Insert, nth: usize) -> bool {
+    match &insert.source {
         ast::InsertSource::Query(query) => {
             let ast::QueryBody::Values(values) = &query.body else { return false };
             values.rows.iter().all(|row| matches!(row.get(nth), Some(ast::Expr::Default(_))))
         }
         ast::InsertSource::DefaultValues => true,
-    };
+    }
+}
+
+/// Checks the values that an INSERT gives for identity and generated columns, and returns the
+/// columns whose values are ignored.
+pub(super) fn identity_overrides(
+    overriding: Option<ast::Overriding>,
+    table: &TableDesc,
+    targets: &[usize],
+    is_default: impl Fn(usize) -> bool,
+) -> Result<Vec<usize>> {
     let mut ignored = Vec::new();
     for (nth, at) in targets.iter().enumerate() {
         let is_special = |it: &&ColumnDesc| it.identity.is_some() || it.generated.is_some();
@@ -512,7 +518,7 @@ fn identity_overrides(
             continue;
         };
         let message = format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
-        match insert.overriding {
+        match overriding {
             _ if column.generated.is_some() => return Err(generated_always_error(message, column)),
             Some(ast::Overriding::UserValue) => ignored.push(*at),
             None if column.identity == Some(IdentityKind::Always) => {
@@ -525,7 +531,7 @@ fn identity_overrides(
     Ok(ignored)
 }
 
-fn check_width(found: usize, targets: &mut Vec<usize>, named: bool) -> Result<()> {
+pub(super) fn check_width(found: usize, targets: &mut Vec<usize>, named: bool) -> Result<()> {
     if found > targets.len() {
         return Err(SqlError::syntax("INSERT has more expressions than target columns"));
     }

@@ -200,6 +200,12 @@ impl<'a> Explainer<'a> {
             StatementPlan::Insert(it) => write("insert", "into", &it.table.name, &it.query),
             StatementPlan::Update(it) => write("update", "table", &it.table.name, &it.query),
             StatementPlan::Delete(it) => write("delete", "from", &it.table.name, &it.query),
+            StatementPlan::Merge(it) => {
+                let actions = Vec::from_iter(it.actions.iter().map(|action| action.name()));
+                let actions = if actions.is_empty() { "none".into() } else { actions.join(", ") };
+                let merge = Operator::new("merge", self.query(&it.query));
+                vec![merge.with("into", &it.table.name).with("actions", actions)]
+            }
             StatementPlan::Staged(staged) => {
                 let parts = staged.parts.iter().flat_map(|part| {
                     let mut operators = self.statement(&part.plan);

@@ -9,6 +9,7 @@ mod explain;
 mod implication;
 mod key_space;
 mod lookup;
+mod merge;
 mod padding;
 mod prefix;
 mod prepared;
@@ -31,6 +32,7 @@ pub use explain::Explainer;
 pub(crate) use implication::implies;
 pub(crate) use key_space::{IndexPlan, KeySpace};
 pub use lookup::KeyLookup;
+pub use merge::{MergeAction, MergeChecks, MergePlan, MergeValues};
 pub(crate) use padding::Padding;
 pub(crate) use prefix::{pattern_operands, required_prefix};
 pub use prepared::{

@@ -1,5 +1,6 @@
 //! The plans of whole statements.
 
+use super::merge::MergePlan;
 use super::query::{QueryPlan, SlotPlan};
 use super::write::{DeletePlan, InsertPlan, UpdatePlan, WriteRules};
 
@@ -11,6 +12,7 @@ pub enum StatementPlan {
     Insert(Box<InsertPlan>),
     Update(Box<UpdatePlan>),
     Delete(Box<DeletePlan>),
+    Merge(Box<MergePlan>),
     /// A statement whose writes are staged until all its reads are done.
     Staged(Box<StagedPlan>),
     /// EXPLAIN, which describes the plan without running it.
@@ -45,7 +47,7 @@ pub struct StagedPlan {
     pub parts: Vec<StagedPart>,
 }
 
-/// A query, INSERT, UPDATE or DELETE within a [`StagedPlan`].
+/// A query or a write within a [`StagedPlan`].
 #[derive(Clone, Debug)]
 pub struct StagedPart {
     /// The uncorrelated subqueries to run first. Later parts may read them too.
@@ -69,7 +71,7 @@ impl StatementPlan {
         }
     }
 
-    /// Lists the rules of each INSERT, UPDATE and DELETE that the statement runs.
+    /// Lists the rules of each INSERT, UPDATE, DELETE and MERGE that the statement runs.
     pub fn writes(&self) -> impl Iterator<Item = &WriteRules> {
         let plan = self.executed();
         let parts = if let Self::Staged(staged) = plan { staged.parts.as_slice() } else { &[] };
@@ -77,6 +79,7 @@ impl StatementPlan {
             Self::Insert(plan) => Some(&plan.rules),
             Self::Update(plan) => Some(&plan.rules),
             Self::Delete(plan) => Some(&plan.rules),
+            Self::Merge(plan) => Some(&plan.rules),
             _ => None,
         })
     }
