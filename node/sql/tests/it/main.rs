@@ -33,6 +33,7 @@ mod limits;
 mod listed_locks;
 mod locking_policies;
 mod lookups;
+mod merge;
 mod mutable_expressions;
 mod online_changes;
 mod optimizer;

@@ -43,7 +43,7 @@ fn statement(rng: &mut StdRng) -> String {
     let (id, parent, k) = (rng.random_range(0..12), rng.random_range(0..4), rng.random_range(0..6));
     // Values that violate a new constraint are rare, so that most changes succeed.
     let (u, k) = if rng.random_ratio(1, 30) { (id + 1, k + 4) } else { (id, k) };
-    match rng.random_range(0..11) {
+    match rng.random_range(0..13) {
         0 | 1 => format!("DELETE FROM t WHERE id = {id}"),
         2 | 3 => format!(
             "INSERT INTO t SELECT {id}, {k} % 2, {u}, {k}, NULL WHERE NOT EXISTS (SELECT FROM t WHERE id = {id})"
@@ -55,6 +55,12 @@ fn statement(rng: &mut StdRng) -> String {
         6 => format!("DELETE FROM parent WHERE id = {parent}"),
         7 | 8 => format!("INSERT INTO parent VALUES ({parent})"),
         9 => format!("UPSERT INTO child VALUES ({id}, {parent})"),
+        10 | 11 => format!(
+            "MERGE INTO t USING (VALUES ({id}, {u}), (({id} + 5) % 12, NULL)) s (i, v) ON id = i
+             WHEN MATCHED AND v IS NULL THEN DELETE
+             WHEN MATCHED THEN UPDATE SET k = {k}, u = v, r = 1 - r
+             WHEN NOT MATCHED THEN INSERT VALUES (i, i % 2, v, {k})"
+        ),
         _ => format!("UPDATE t SET k = (k + 1) % 5 WHERE r = 0 AND k = {k}"),
     }
 }

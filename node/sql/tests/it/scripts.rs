@@ -39,6 +39,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "index_plans",
     "indexes",
     "materialized_views",
+    "merge",
     "named_objects_and_ddl",
     "nested_statements",
     "postgres_expressions",
@@ -139,6 +140,6 @@ scripts! {
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones
     collations cursors grouping_sets named_objects_and_ddl named_statements nested_statements row_assignments
-    writes_in_with pushdown evaluation_counts planner_rewrites valid_forms
+    merge writes_in_with pushdown evaluation_counts planner_rewrites valid_forms
     column_privileges privilege_escapes role_settings row_security
 }
