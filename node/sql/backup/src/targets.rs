@@ -72,7 +72,9 @@ impl Targets {
         }
         let mut patterns = TablePatterns::default();
         for target in &self.tables {
-            let relations = target.relations(catalog)?;
+            let mut relations = target.relations(catalog)?;
+            let partitions = relations.iter().flat_map(|id| catalog.partitions_of(*id));
+            relations.extend(Vec::from_iter(partitions.map(|it| it.id)));
             match (target.parents(catalog)?, &target.name) {
                 (_, Some(_)) => patterns.tables.extend(&relations),
                 ((_, Some(schema)), None) => patterns.schemas.push(schema),

@@ -70,6 +70,8 @@ pub struct CatalogData {
 pub(super) struct TableLinks {
     /// The tables with a foreign key to each table, sorted.
     children: HashMap<u64, BTreeSet<u64>>,
+    /// The partitions of each partitioned table, sorted.
+    partitions: HashMap<u64, BTreeSet<u64>>,
     /// The views, and the tables with policies, that use each relation or type, sorted.
     users: HashMap<u64, BTreeSet<u64>>,
     /// The table of each index and constraint, by OID.
@@ -279,6 +281,9 @@ impl CatalogData {
                 for key in &table.elements.foreign_keys {
                     links.children.entry(key.parent).or_default().insert(table.id);
                 }
+                if let Some(of) = &table.elements.partition_of {
+                    links.partitions.entry(of.table).or_default().insert(table.id);
+                }
                 for used in table.used_objects() {
                     links.users.entry(used).or_default().insert(table.id);
                 }
@@ -299,6 +304,12 @@ impl CatalogData {
             let keys = child.elements.foreign_keys.iter();
             keys.filter(move |key| key.parent == parent).map(move |key| (child, key))
         })
+    }
+
+    /// Lists the partitions of a partitioned table, oldest first, except those being dropped.
+    pub fn partitions_of(&self, table: u64) -> impl Iterator<Item = &Arc<TableDesc>> {
+        let ids = self.links().partitions.get(&table).into_iter().flatten();
+        ids.filter_map(|id| self.tables.get(id))
     }
 
     /// Finds the table of the secondary index or constraint with this OID.

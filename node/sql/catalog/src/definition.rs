@@ -89,9 +89,10 @@ impl Style {
             true => format!("{schema}.{name}"),
         };
         format!(
-            "CREATE {}INDEX {} ON {name} USING btree {}",
+            "CREATE {}INDEX {} ON {}{name} USING btree {}",
             if index.unique { "UNIQUE " } else { "" },
             quote_ident(&index.name),
+            if table.is_partitioned_table() { "ONLY " } else { "" },
             self.index_body(table, index)
         )
     }

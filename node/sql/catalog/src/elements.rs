@@ -12,6 +12,7 @@ use super::alteration::Alteration;
 use super::comment::TableComment;
 use super::distribution::Distribution;
 use super::policy::RowSecurity;
+use super::stored_partitions::{PartitionKey, PartitionOf};
 use super::stored_regions::Home;
 use super::view::ViewDesc;
 
@@ -61,6 +62,12 @@ pub struct Elements {
     /// `Version::V0_2` on.
     #[prost(bool, tag = "21")]
     pub is_unpopulated: bool,
+    /// The key, if it is a partitioned table. Written from `Version::V0_2` on.
+    #[prost(message, optional, tag = "30")]
+    pub partition_key: Option<PartitionKey>,
+    /// Its table and bound, if it is a partition. Written from `Version::V0_2` on.
+    #[prost(message, optional, boxed, tag = "31")]
+    pub partition_of: Option<Box<PartitionOf>>,
 }
 
 /// A change of the primary key or the partitions. While it lasts, writes also maintain a second
@@ -388,6 +395,7 @@ impl Elements {
     pub fn has_pending_constraints(&self) -> bool {
         self.checks.iter().any(|it| it.validity().is_pending())
             || self.foreign_keys.iter().any(|it| it.validity().is_pending())
+            || self.partition_of.as_ref().is_some_and(|it| it.is_validating)
     }
 
     /// Whether the next step of a job needs a pass over the rows.

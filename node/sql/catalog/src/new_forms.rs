@@ -6,13 +6,15 @@ use super::TableDesc;
 use super::encoding::is_container_type;
 
 impl TableDesc {
-    /// Names a column type or key type of the table that needs `Version::V0_2`, in the plural.
+    /// Names a feature, column type or key type of the table that needs `Version::V0_2`, in the plural.
     pub fn types_new_in_0_2(&self) -> Option<&'static str> {
         let primary = self.primary.key.iter().filter_map(|it| self.columns.get(it.column));
         let parts = self.elements.indexes.iter().flat_map(|it| &it.key);
         let mut keys = (primary.map(|it| it.spec.ty))
             .chain(parts.filter_map(|it| SqlType::from_stored_oid(it.type_oid)));
-        if self.columns.iter().any(|it| it.spec.ty.is_new_in_0_2()) {
+        if self.is_partitioned_table() || self.partition_of().is_some() {
+            Some("partitioned tables")
+        } else if self.columns.iter().any(|it| it.spec.ty.is_new_in_0_2()) {
             Some("columns of this type")
         } else if self.columns.iter().any(|it| it.spec.has_interval_fields()) {
             Some("interval columns with fields")

@@ -96,6 +96,7 @@ impl Descriptor {
             Self::Table(it) => {
                 ids.extend([it.database, it.schema]);
                 ids.extend(it.elements.foreign_keys.iter().map(|key| key.parent));
+                ids.extend(it.partition_of().map(|of| of.table));
                 ids.extend(it.columns.iter().flat_map(|column| &column.sequences));
                 let target = it.elements.pending_alteration().and_then(|work| work.target().ok());
                 let columns = it.columns.iter().chain(target.iter().flat_map(|it| &it.columns));

@@ -78,7 +78,12 @@ pub(super) fn split_names(list: &str, separator: char) -> Vec<String> {
 }
 
 pub fn index_oid(table: &TableDesc) -> u32 {
-    table.oid() | INDEX_BIT
+    primary_index_oid(table.id)
+}
+
+/// Returns the OID of the primary index of the table with this id.
+pub(super) fn primary_index_oid(table: u64) -> u32 {
+    u32::try_from(table).unwrap_or(u32::MAX) | INDEX_BIT
 }
 
 /// The number of OIDs for the defaults of one table.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdb_value::enums::FIRST_ENUM_OID;
-use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::acl::{Acl, DatabaseAccess, DefaultGrant};
 use super::comment::{TableComment, TablePart};
@@ -19,11 +19,13 @@ use super::enums::{EnumDesc, EnumValue};
 use super::extension::{Extension, Extensions};
 use super::partition::{Partition, Partitioning};
 use super::policy::{Policy, RowSecurity};
+use super::relation::primary_index_oid;
 use super::role::{ManagedObject, RoleDesc, RoleId, is_predefined};
 use super::sequence::{SequenceDesc, SequenceOwner};
+use super::stored_partitions::{InheritedElement, PartitionOf};
 use super::view::{Reference, ViewDesc};
 use super::{ColumnDesc, DatabaseDesc, Descriptor, IndexDesc, SchemaDesc, TableDesc, index_oid};
-use crate::encoding::remap_datum;
+use crate::encoding::{remap_datum, take_datum};
 
 /// The new id for each id in a set of descriptors.
 #[derive(Clone, Debug, Default)]
@@ -319,6 +321,8 @@ impl IdMap {
             home,
             materialized,
             is_unpopulated,
+            partition_key,
+            partition_of,
             statistics,
             dropped_columns,
             last_dropped_column,
@@ -351,9 +355,35 @@ impl IdMap {
             home,
             materialized: materialized.map(|it| self.view(*it).map(Box::new)).transpose()?,
             is_unpopulated,
+            partition_key,
+            partition_of: partition_of.map(|it| self.partition_of(*it, primary)).transpose()?,
             row_security: row_security.map(|it| self.row_security(it)).transpose()?,
             ..Elements::default()
         })
+    }
+
+    /// Maps the place of a partition, given the old and the new OID of its primary index.
+    fn partition_of(&self, of: PartitionOf, primary: (u32, u32)) -> Result<Box<PartitionOf>> {
+        let PartitionOf { table, columns, mut values, mut from, mut to, inherited, is_validating } =
+            of;
+        let table = self.id(table)?;
+        let ends = from.iter_mut().chain(&mut to).filter_map(|it| it.value.as_mut());
+        for value in values.iter_mut().chain(ends) {
+            if let Datum::Enum(oid, _) = take_datum(&mut &value[..])? {
+                *value = remap_datum(value, &BTreeMap::from([(oid, self.oid(oid)?)]))?;
+            }
+        }
+        let inherited = inherited.into_iter().filter_map(|InheritedElement { own, parent }| {
+            Some(match own == primary.0 {
+                true => InheritedElement { own: primary.1, parent: primary_index_oid(table) },
+                // The link goes with a part that is not restored.
+                false => {
+                    InheritedElement { own: self.oid(own).ok()?, parent: self.oid(parent).ok()? }
+                }
+            })
+        });
+        let inherited = inherited.collect();
+        Ok(Box::new(PartitionOf { table, columns, values, from, to, inherited, is_validating }))
     }
 
     fn row_security(&self, security: RowSecurity) -> Result<RowSecurity> {

@@ -110,6 +110,10 @@ impl<'a> ResolvedTable<'a> {
         self.value.is_materialized()
     }
 
+    pub fn is_partitioned_table(&self) -> bool {
+        self.value.is_partitioned_table()
+    }
+
     /// See [`TableDesc::refuse_materialized`].
     pub fn refuse_materialized(&self, verb: &str) -> Result<()> {
         self.value.refuse_materialized(verb)

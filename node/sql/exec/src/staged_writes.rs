@@ -17,9 +17,23 @@ pub(super) struct StagedRows {
     pub(super) updates: Vec<(Row, Row)>,
     /// The key and the values of each new row.
     pub(super) inserts: Vec<(Key, Row)>,
+    /// The changes of each partition, if the table is a partitioned one.
+    pub(super) partitions: Vec<StagedRows>,
 }
 
 impl StagedRows {
+    /// Marks the changes that were added last as those of a partition.
+    pub(super) fn move_to_partition(&mut self, table: u64) {
+        if self.partitions.iter().all(|it| it.table != table) {
+            self.partitions.push(Self { table, ..Self::default() });
+        }
+        if let Some(own) = self.partitions.iter_mut().find(|it| it.table == table) {
+            own.deletes.append(&mut self.deletes);
+            own.updates.append(&mut self.updates);
+            own.inserts.append(&mut self.inserts);
+        }
+    }
+
     /// Lists the rows that the changes add to the table.
     pub(super) fn new_rows(&self) -> impl Iterator<Item = &Row> {
         self.updates.iter().map(|(_, new)| new).chain(self.inserts.iter().map(|(_, new)| new))

@@ -21,6 +21,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::SchemaChanger;
 use super::change::Decision;
 use super::ddl::find_table;
+use super::partition_guards::{check_edit, check_key_kept, check_own_action, check_own_index};
 use super::publish::Applied;
 use super::table_edits::TableEdits;
 use super::wait::CatalogWait;
@@ -30,6 +31,8 @@ pub struct SchemaStatement<'a> {
     pub info: &'a SessionInfo,
     /// The authority by which it changes its table.
     pub access: Access,
+    /// Whether it passes the change of a partitioned table on to a partition.
+    pub is_inherited: bool,
     pub text: &'a str,
     /// The id for its job.
     pub job: i64,
@@ -75,6 +78,7 @@ impl SchemaChanger {
                 let Some(new) = edits.edited(table.id) else {
                     return Ok(edits.decide((false, false)));
                 };
+                check_edit(statement.info, snapshot, (table, new))?;
                 if new.elements.rewrite.is_some() {
                     table.refuse_materialized("change the key or the partitions of")?;
                 }
@@ -184,6 +188,13 @@ impl SchemaChanger {
                 {
                     table.refuse_materialized("change the columns or constraints of")?;
                 }
+                for action in actions {
+                    // DROP TYPE drops a column from each table that has it.
+                    if !statement.is_inherited && matches!(statement.access, Access::Owner) {
+                        check_own_action(edits.snapshot, table, action)?;
+                    }
+                    check_key_kept(table, action)?;
+                }
                 if let [action] = actions
                     && self.alter_constraint(statement.info, edits, table, action)?
                 {
@@ -259,6 +270,8 @@ impl SchemaChanger {
         drop: &ast::DropIndex,
     ) -> Result<Vec<String>> {
         self.alter_table(statement, table, &|edits, table| {
+            let (ElementName::Index(name) | ElementName::Constraint(name)) = index;
+            check_own_index(edits.snapshot, table, name)?;
             drop_element(edits, table, index, drop.if_exists, drop.behavior)
         })
         .await

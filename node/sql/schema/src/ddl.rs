@@ -51,6 +51,12 @@ impl SchemaChanger {
                         None => return Err(undefined_table(&name.shown)),
                     }
                 }
+                for id in Vec::from_iter(tables.keys().copied()) {
+                    for partition in snapshot.partitions_of(id) {
+                        edits.edit(partition).state = DescState::Dropping;
+                        tables.insert(partition.id, partition);
+                    }
+                }
                 for table in tables.values() {
                     let keys: Vec<_> = snapshot
                         .foreign_keys_to(table.id)

@@ -71,6 +71,7 @@ impl Change {
     /// Moves the indexes and constraints of `table` to their next states.
     fn step_elements(&mut self, snapshot: &Snapshot, table: &mut TableDesc, reverts: bool) {
         let elements = &mut table.elements;
+        elements.partition_of.iter_mut().for_each(|it| it.is_validating = false);
         elements.checks.retain_mut(|it| {
             it.validity().after_step(reverts).map(|next| it.set_validity(next)).is_some()
         });

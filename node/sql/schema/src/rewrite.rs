@@ -84,6 +84,9 @@ impl SchemaChanger {
         placement: Option<&Placement>,
     ) -> Result<()> {
         let snapshot = edits.snapshot;
+        if !new.primary.partitioning.partitions.is_empty() {
+            old.refuse_declarative_partitioning("PARTITION BY or REGIONAL BY ROW")?;
+        }
         if !dependent_keys(snapshot, &new).is_empty() {
             let message = format!(
                 "a foreign key references the current primary key of table \"{}\"",

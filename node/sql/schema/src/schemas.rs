@@ -8,7 +8,7 @@ use crdb_settings::Version;
 use crdb_sql_catalog::acl::CREATE;
 use crdb_sql_catalog::{
     Access, Acl, BUILT_IN_SCHEMAS, CatalogData, DatabaseDesc, DescState, InitialSchema, Need,
-    Object, ROOT, Rights, SchemaDesc, SequenceDesc, TableDesc, denied,
+    Object, ROOT, Rights, SchemaDesc, SequenceDesc, SequenceOwner, TableDesc, denied,
 };
 use crdb_sql_plan::analyze::{resolve_database, resolve_schema, schema_database};
 use crdb_sql_runtime::context::SessionInfo;
@@ -135,9 +135,14 @@ impl TableEdits<'_> {
         schemas.iter().for_each(|it| databases.entry(it.database).or_default().push(it));
         for (database, schemas) in databases {
             let is_dropped = |id| schemas.iter().any(|it| it.id == id);
-            let tables =
-                Vec::from_iter(snapshot.tables(database).filter(|it| is_dropped(it.schema)));
-            let sequences = snapshot.sequences(database).filter(|it| is_dropped(it.schema()));
+            let tables = Vec::from_iter(snapshot.tables(database).filter(|it| {
+                let parent = snapshot.partitioned_table_of(it);
+                is_dropped(it.schema) || parent.is_some_and(|it| is_dropped(it.schema))
+            }));
+            let is_owned = |owner: SequenceOwner| tables.iter().any(|it| it.id == owner.table);
+            let sequences = snapshot
+                .sequences(database)
+                .filter(|it| is_dropped(it.schema()) || it.owner.is_some_and(is_owned));
             let views = Vec::from_iter(snapshot.views(database).filter(|it| is_dropped(it.schema)));
             views.iter().for_each(|view| self.remove_view(view));
             for relation in tables.iter().chain(&views) {

@@ -152,8 +152,8 @@ impl SchemaChanger {
     }
 }
 
-/// Returns the tables that a TRUNCATE empties: the named ones and, with `cascade`, all that
-/// reference them. Without it, fails if another table references one of them.
+/// Returns the tables that a TRUNCATE empties: the named ones, their partitions and, with
+/// `cascade`, all that reference them. Without it, fails if another table references one of them.
 pub fn truncated_tables(
     catalog: &CatalogData,
     rights: &Rights,
@@ -170,8 +170,14 @@ pub fn truncated_tables(
     let mut next = 0;
     while let Some(parent) = tables.get(next).cloned() {
         next += 1;
+        for partition in catalog.partitions_of(parent.id) {
+            tables.extend(
+                tables.iter().all(|it| it.id != partition.id).then(|| Arc::clone(partition)),
+            );
+        }
         for (child, _) in catalog.foreign_keys_to(parent.id) {
-            if tables.iter().any(|it| it.id == child.id) {
+            let covering = [Some(child.id), child.partition_of().map(|it| it.table)];
+            if tables.iter().any(|it| covering.contains(&Some(it.id))) {
                 continue;
             }
             if !cascade {

@@ -109,6 +109,12 @@ impl SchemaChanger {
             .change_catalog(|snapshot, now| {
                 is_changed = false;
                 object.check(snapshot)?;
+                if matches!(object, ZoneObject::Table(it) | ZoneObject::Index(it) | ZoneObject::SecondaryIndex(it, _) if it.is_partitioned_table()) {
+                    return Err(SqlError::unsupported(
+                        "a zone configuration on a partitioned table",
+                    )
+                    .with_hint("Configure each of its partitions, which hold the rows."));
+                }
                 let zones = &snapshot.zones;
                 let stored = zones.record(path.id());
                 let changed = zones.change(&path, change, &rules).map_err(zone_error)?;

@@ -102,6 +102,7 @@ impl Session {
             && let Some(table) = catalog.table(name.schema, &name.name).filter(|it| !it.is_view())
         {
             let table = table.check(&self.info.env.rights, Access::Owner)?;
+            table.refuse_declarative_partitioning("LOCALITY")?;
             let actions = missing_region_column(&catalog, table, locality)?;
             if !actions.is_empty() {
                 notices = node

@@ -163,6 +163,11 @@ impl Session {
         let table =
             snapshot.as_ref().and_then(|it| user_table(self.info.analysis(), it, name).ok());
         table.iter().try_for_each(|it| it.refuse_materialized("copy from"))?;
+        if let Some(table) = table.filter(|it| it.is_partitioned_table()) {
+            let message = format!("cannot copy from partitioned table \"{}\"", table.name());
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message)
+                .with_hint("Try the COPY (SELECT ...) TO variant."));
+        }
         let columns = table.map_or(&[][..], |it| it.columns());
         if columns.iter().any(|it| it.generated.is_some()) {
             let is_named = |it: &&ColumnDesc| named.iter().any(|name| name.value == it.name);

@@ -48,6 +48,9 @@ impl Session {
         self.lend_txn(cancel).await?;
         self.begin_statement().await?;
         self.prepare_persistence(&parsed.statement).await?;
+        if self.changes_partitioned(&parsed.statement).boxed().await? {
+            return self.change_partitioned(source).boxed().await;
+        }
         let (tag, outcome) = match &parsed.statement {
             Statement::CreateTable(create) => return self.create_table(create).await,
             // Erasing the type keeps the check for `Send` within the compiler's recursion limit.
@@ -91,7 +94,7 @@ impl Session {
     }
 
     /// Runs a change of a relation or a type, and passes any other on.
-    async fn run_change(&mut self, source: Source<'_>) -> Result<Changed> {
+    pub(super) async fn run_change(&mut self, source: Source<'_>) -> Result<Changed> {
         let node = Arc::clone(&self.services);
         Ok(match &source.parsed.statement {
             Statement::DropTable(drop) => {
@@ -207,6 +210,7 @@ impl Session {
         SchemaStatement {
             info: &self.info,
             access: Access::Owner,
+            is_inherited: false,
             text: &parsed.text,
             job,
             token,
@@ -491,6 +495,7 @@ impl Session {
                     .check(&self.info.env.rights, Access::Owner)
             })
             .collect::<Result<_>>()?;
+        tables.extend(tables.clone().into_iter().flat_map(|it| catalog.partitions_of(it.id)));
         if let Some(database) =
             catalog.database(&self.info.env.database).filter(|_| names.is_empty())
         {

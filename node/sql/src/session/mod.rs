@@ -38,6 +38,7 @@ mod materialized_views;
 mod modes;
 mod nested;
 mod open_result;
+mod partitioned_tables;
 mod plan_cache_mode;
 mod plan_run;
 mod planning;

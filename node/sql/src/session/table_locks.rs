@@ -130,7 +130,7 @@ impl Session {
         Ok(tagged("LOCK TABLE"))
     }
 
-    /// Locks the table that has a name once the lock is granted.
+    /// Locks the table that has a name once the lock is granted, and its partitions.
     async fn lock_named(
         &mut self,
         name: &ObjectName,
@@ -151,7 +151,7 @@ impl Session {
             M::Share | M::ShareRowExclusive | M::Exclusive => (false, Some(LockMode::Writes)),
             M::AccessExclusive => (false, Some(LockMode::All)),
         };
-        let (mut locked, mut check) = (None, DeadlockCheck::default());
+        let (mut locked, mut check) = (Vec::new(), DeadlockCheck::default());
         loop {
             let snapshot = self.begin_statement().await?;
             let table = match user_table(self.info.analysis(), &snapshot, name) {
@@ -166,7 +166,10 @@ impl Session {
                     table.check(&self.info.env.rights, access)?.id
                 }
             };
-            let uses = [TableUse { table, writes }];
+            let tables = Vec::from_iter(
+                [table].into_iter().chain(snapshot.partitions_of(table).map(|it| it.id)),
+            );
+            let uses = Vec::from_iter(tables.iter().map(|id| TableUse { table: *id, writes }));
             let excluding =
                 self.excluding_lock(&snapshot, &uses).filter(|_| self.txn_as_of().is_none());
             match (mode, excluding) {
@@ -183,11 +186,13 @@ impl Session {
                     drop(snapshot);
                     self.wait_for_lock(other, *nowait, cancel).await?;
                 }
-                (Some(_), _) if locked == Some(table) => return Ok(()),
+                (Some(_), _) if locked == tables => return Ok(()),
                 (Some(mode), _) => {
                     drop(snapshot);
-                    self.take_table_lock(table, mode, *nowait, cancel).await?;
-                    locked = Some(table);
+                    for id in &tables {
+                        self.take_table_lock(*id, mode, *nowait, cancel).await?;
+                    }
+                    locked = tables;
                 }
             }
         }

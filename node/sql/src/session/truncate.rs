@@ -11,7 +11,7 @@ use crdb_sql_runtime::kv::retry_error;
 use crdb_sql_schema::truncated_tables;
 use crdb_sqlfront::ast::{DropBehavior, Statement};
 use crdb_sqlfront::{Parsed, ast};
-use crdb_value::{Result, SqlState};
+use crdb_value::{Result, SqlError, SqlState};
 
 use super::ddl::with_notices;
 use super::prepare::{changed_keys_error, check_truncated};
@@ -42,14 +42,21 @@ impl Session {
         let catalog = self.begin_statement().await?.data();
         let (rights, cascade) = (&self.info.env.rights, truncate.behavior == DropBehavior::Cascade);
         let tables = truncated_tables(&catalog, rights, &names, cascade)?;
+        if truncate.only && tables.first().is_some_and(|it| it.is_partitioned_table()) {
+            let message = "cannot truncate only a partitioned table";
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+        }
         tables.iter().for_each(|it| self.info.effects.note_table(&catalog, it.id));
         let restarted = tables.iter().filter(|_| truncate.restart_identity);
         for sequence in restarted.flat_map(|it| catalog.owned_sequences(it)) {
             rights.check(&[Need::Owner(Object::Relation(sequence.id))])?;
         }
-        let added = tables.iter().filter(|table| {
-            names.iter().all(|it| (it.schema, &it.name) != (table.schema, &table.name))
-        });
+        let is_named = |table: &Arc<TableDesc>| {
+            names.iter().any(|it| (it.schema, &it.name) == (table.schema, &table.name))
+        };
+        let added = tables
+            .iter()
+            .filter(|it| !is_named(it) && !catalog.partitioned_table_of(it).is_some_and(is_named));
         let notices =
             added.map(|table| format!("truncate cascades to table \"{}\"", table.name)).collect();
         Ok(Targets { catalog, names, tables, notices })
@@ -181,10 +188,20 @@ impl Session {
         // Tables that reference others tend to come later, and emptying them first leaves less to
         // cascade.
         for table in tables.iter().rev() {
+            // A partition is emptied through its table, whose privilege covers it.
+            if table.partition_of().is_some_and(|of| tables.iter().any(|it| it.id == of.table)) {
+                continue;
+            }
             let name = catalog.full_name(table.schema, &table.name);
             let delete = ast::Delete {
                 truncates: true,
-                table: ast::TableRef { name, alias: None, index_hint: None, ordinality: false },
+                table: ast::TableRef {
+                    name,
+                    only: false,
+                    alias: None,
+                    index_hint: None,
+                    ordinality: false,
+                },
                 using: Vec::new(),
                 filter: None,
                 order_by: Vec::new(),
@@ -199,7 +216,9 @@ impl Session {
             // The plan may be of a later catalog version.
             check_truncated(&prepared, &prepared.plan(), |id| {
                 let mut keys = tables.iter().flat_map(|it| catalog.foreign_keys_to(it.id));
-                id == table.id || keys.any(|(child, _)| child.id == id)
+                id == table.id
+                    || catalog.partitions_of(table.id).any(|it| it.id == id)
+                    || keys.any(|(child, _)| child.id == id)
             })?;
             self.run_in_transaction(&prepared, &[], cancel, usize::MAX).await?.into_complete()?;
         }

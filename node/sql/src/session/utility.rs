@@ -364,6 +364,7 @@ pub(super) fn schema_change(statement: &Statement) -> Option<&'static str> {
         Statement::Repartition(_) => "ALTER TABLE ... PARTITION BY",
         Statement::AlterRegions(_) => "ALTER DATABASE ... REGION",
         Statement::AlterLocality(_) => "ALTER TABLE",
+        Statement::AlterPartitions(alter) => alter.tag(),
         Statement::ConfigureZone(_) => "ALTER ... CONFIGURE ZONE",
         Statement::SplitAt(_) => "ALTER TABLE ... SPLIT AT",
         Statement::UnsplitAt(_) => "ALTER TABLE ... UNSPLIT AT",

@@ -14,7 +14,6 @@ use super::virtual_table::{Rows, VirtualTable};
 const CHARS: SqlType = SqlType::Array(&QChar);
 const INT2S: SqlType = SqlType::Array(&Int2);
 const NAMES: SqlType = SqlType::Array(&Name);
-const OIDS: SqlType = SqlType::Array(&Oid);
 const TEXTS: SqlType = SqlType::Array(&Text);
 
 /// Declares empty tables, each with its OID and columns.
@@ -80,12 +79,6 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     pg_user_mapping 1418 { oid: Oid, umuser: Oid, umserver: Oid, umoptions: TEXTS }
     pg_user_mappings 12103 {
         umid: Oid, srvid: Oid, srvname: Name, umuser: Oid, usename: Name, umoptions: TEXTS
-    }
-    // PostgreSQL-style partitioning and inheritance.
-    pg_inherits 2611 { inhrelid: Oid, inhparent: Oid, inhseqno: Int4, inhdetachpending: Bool }
-    pg_partitioned_table 3350 {
-        partrelid: Oid, partstrat: QChar, partnatts: Int2, partdefid: Oid, partattrs: INT2S,
-        partclass: OIDS, partcollation: OIDS, partexprs: Text
     }
     // Large objects.
     pg_largeobject_metadata 2995 { oid: Oid, lomowner: Oid, lomacl: TEXTS }

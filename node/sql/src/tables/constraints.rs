@@ -58,6 +58,7 @@ pub(super) fn constraints(listing: &Listing<'_>) -> Vec<Row> {
         };
         let key = constraint.foreign_key();
         let parent = key.and_then(|key| Some((catalog.table_by_id(key.parent)?, key)));
+        let inherited = catalog.inherited_from(table, constraint.oid());
         vec![
             oid(constraint.oid()),
             text(constraint.name()),
@@ -72,12 +73,12 @@ pub(super) fn constraints(listing: &Listing<'_>) -> Vec<Row> {
             column_numbers(table, &constraint.columns()),
             parent.map_or(Datum::Null, |(parent, key)| column_numbers(parent, &key.parent_columns)),
             oid(0),
-            oid(0),
+            oid(inherited.filter(|_| check.is_none()).unwrap_or(0)),
             text(key.map_or(" ", |key| action_code(key.on_update()))),
             text(key.map_or(" ", |key| action_code(key.on_delete()))),
             text(key.map_or(" ", |key| if key.match_full { "f" } else { "s" })),
-            Datum::Bool(true),
-            int(0),
+            Datum::Bool(inherited.is_none()),
+            int(i64::from(inherited.is_some())),
             Datum::Bool(check.is_none()),
             check.map_or(Datum::Null, |it| text(Style::plain(listing.dialect()).expression(it))),
         ]

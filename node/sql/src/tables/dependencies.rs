@@ -73,6 +73,8 @@ fn dependencies(listing: &Listing<'_>) -> Vec<Row> {
     }
     for table in listing.tables_and_views() {
         rows.push(Address::relation(table.oid()).on(schema(table.schema), NORMAL));
+        let parent = catalog.partitioned_table_of(table).map(|it| Address::relation(it.oid()));
+        rows.extend(parent.map(|it| Address::relation(table.oid()).on(it, AUTOMATIC)));
         of_columns(listing, table, &mut rows);
         of_elements(listing, table, &mut rows);
         table.query().into_iter().for_each(|view| of_query(listing, table, view, &mut rows));

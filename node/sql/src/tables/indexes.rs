@@ -36,7 +36,8 @@ pub(super) fn key_type(table: &TableDesc, part: &IndexKeyPart) -> TypeSpec {
     table.column_with_id(part.column).map_or_else(of_expression, |column| column.spec)
 }
 
-fn index_row(dialect: Dialect, table: &TableDesc, index: &SecondaryIndex) -> Row {
+fn index_row(listing: &Listing<'_>, table: &TableDesc, index: &SecondaryIndex) -> Row {
+    let dialect = listing.dialect();
     let (yes, no) = (|| Datum::Bool(true), || Datum::Bool(false));
     let (style, is_primary) = (Style::plain(dialect), index.oid == index_oid(table));
     let per_part = |ty, value: &dyn Fn(&IndexKeyPart) -> Datum| {
@@ -56,7 +57,10 @@ fn index_row(dialect: Dialect, table: &TableDesc, index: &SecondaryIndex) -> Row
         no(),
         yes(),
         no(),
-        yes(),
+        Datum::Bool(
+            index.oid == index_oid(table) && !table.has_primary_key()
+                || listing.catalog.is_valid_index(table, index.oid),
+        ),
         no(),
         Datum::array(S::Int2, columns.map(|id| int(table.column_number(*id))).collect()),
         per_part(S::Int2, &|part| int(if part.descending { DESCENDING } else { 0 })),
@@ -79,7 +83,7 @@ pub(super) fn indexes(listing: &Listing<'_>) -> Vec<Row> {
     let dialect = listing.dialect();
     let tables = listing.tables.iter();
     tables
-        .flat_map(|t| t.shown_indexes(dialect).map(move |it| index_row(dialect, t, &it)))
+        .flat_map(|t| t.shown_indexes(dialect).map(move |it| index_row(listing, t, &it)))
         .collect()
 }
 

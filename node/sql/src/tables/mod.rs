@@ -27,6 +27,7 @@ mod named;
 mod names;
 mod nodes;
 mod operators;
+mod partitioned_tables;
 mod partitions;
 mod pg_catalog;
 mod policies;

@@ -41,6 +41,7 @@ fn common() -> impl Iterator<Item = &'static VirtualTable> {
         .chain(enums::TABLES)
         .chain(views::TABLES)
         .chain(super::policies::TABLES)
+        .chain(super::partitioned_tables::TABLES)
         .chain(roles::TABLES)
         .chain(grants::TABLES)
         .chain(server::TABLES)

@@ -35,6 +35,8 @@ struct Class<'a> {
     rows: Option<u64>,
     has_indexes: bool,
     has_triggers: bool,
+    is_partition: bool,
+    has_partitions: bool,
     /// The list that has the owner, which for an index is its table's.
     acl: Option<&'a Acl>,
     /// The descriptor of a table or view.
@@ -48,7 +50,7 @@ impl<'a> Class<'a> {
 
     #[expect(clippy::cast_precision_loss, reason = "reltuples is an estimate")]
     fn row(self, listing: &Listing<'_>) -> Row {
-        let privileges = self.acl.filter(|_| self.kind != "i");
+        let privileges = self.acl.filter(|_| !matches!(self.kind, "i" | "I"));
         let is_temporary = self.schema.is_some_and(|id| listing.catalog.is_temporary(id));
         let no = || Datum::Bool(false);
         vec![
@@ -71,14 +73,16 @@ impl<'a> Class<'a> {
             Datum::Bool(self.has_triggers),
             Datum::Bool(self.table.is_some_and(TableDesc::has_row_security)),
             Datum::Bool(self.table.is_some_and(TableDesc::forces_row_security)),
-            no(),
+            Datum::Bool(self.is_partition),
             text(if self.kind == "v" && self.schema.is_some() { "n" } else { "d" }),
             self.table.and_then(|it| it.view.as_ref()).map_or(Datum::Null, view_options),
-            Datum::Null,
+            self.table
+                .and_then(|it| it.partition_bound_text(&listing.info.env.format))
+                .map_or(Datum::Null, text),
             oid(0),
             oid(0),
             oid(0),
-            no(),
+            Datum::Bool(self.has_partitions),
             privileges.map_or(Datum::Null, |acl| acl_column(&listing.catalog.roles, acl)),
             Datum::Bool(self.table.is_none_or(|it| !it.elements.is_unpopulated)),
             int(0),
@@ -115,7 +119,12 @@ pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
     let (access_method, _) = access_method(listing.dialect());
     for table in &listing.tables {
         let indexes: Vec<_> = table.shown_indexes(listing.dialect()).collect();
-        let kind = if table.is_materialized() { "m" } else { "r" };
+        let (kind, index_kind) = match table.is_partitioned_table() {
+            true => ("p", "I"),
+            false => (if table.is_materialized() { "m" } else { "r" }, "i"),
+        };
+        let partitions =
+            || listing.catalog.partitions_of(table.id).filter_map(|it| it.partition_of());
         let class = Class {
             checks: table.elements.checks.len(),
             rows: estimated_rows(listing.info, table),
@@ -124,12 +133,18 @@ pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
             table: Some(table),
             has_indexes: !indexes.is_empty(),
             has_triggers: has_triggers(listing, table),
+            is_partition: table.partition_of().is_some(),
+            has_partitions: partitions().next().is_some(),
             ..Class::new(table.oid(), &table.name, kind, table.shown_width(listing.dialect()))
         };
         rows.push(class.row(listing));
         rows.extend(indexes.iter().map(|index| {
             let columns = index.key.len() + index.stored.len();
-            let class = Class::new(index.oid, &index.name, "i", columns);
+            let class = Class {
+                is_partition: listing.catalog.inherited_from(table, index.oid).is_some(),
+                has_partitions: partitions().any(|it| it.implementation(index.oid).is_some()),
+                ..Class::new(index.oid, &index.name, index_kind, columns)
+            };
             Class { access_method, acl: Some(&table.acl), schema: Some(table.schema), ..class }
                 .row(listing)
         }));
@@ -172,6 +187,7 @@ struct Attribute<'a> {
     hidden: bool,
     dropped: bool,
     generated: bool,
+    inherited: bool,
     identity: Option<IdentityKind>,
     collation: Option<u32>,
     acl: Datum,
@@ -187,6 +203,7 @@ impl<'a> Attribute<'a> {
             hidden: false,
             dropped: false,
             generated: false,
+            inherited: false,
             identity: None,
             collation: None,
             acl: Datum::Null,
@@ -215,8 +232,8 @@ impl<'a> Attribute<'a> {
             Datum::Bool(self.dropped),
             Datum::Bool(self.hidden),
             oid(collation::shown_oid(self.collation, ty)),
-            Datum::Bool(true),
-            int(0),
+            Datum::Bool(!self.inherited),
+            int(i64::from(self.inherited)),
             self.acl,
             Datum::Null,
             text(if ty.typlen() < 0 { "x" } else { "p" }),
@@ -246,6 +263,7 @@ pub(super) fn attributes(listing: &Listing<'_>) -> Vec<Row> {
                 has_default: column.shows_default(listing.dialect()) || column.generated.is_some(),
                 generated: column.generated.is_some(),
                 hidden: column.hidden,
+                inherited: table.partition_of().is_some() && column.is_inheritable(),
                 identity: column.identity,
                 collation: column.collation,
                 acl: super::acl::column_acl(&listing.catalog.roles, &table.acl, column.id),

@@ -228,6 +228,7 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             let statement = create_view(snapshot, desc)?.unwrap_or_else(|| {
                 create_table(snapshot, &info.env.path, desc)
                     + &partitions::create_suffix(snapshot, desc)
+                    + &super::partitioned_tables::create_suffix(snapshot, desc, &info.env.format)
                     + &super::policies::create_suffix(snapshot, desc)
             });
             vec![vec![text(display_name(table)), text(statement)]]

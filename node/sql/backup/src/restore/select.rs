@@ -117,6 +117,12 @@ pub(super) fn select(
             for prefix in wildcards {
                 ids.extend(lookup.relations(prefix)?);
             }
+            for partition in ids.clone().into_iter().flat_map(|id| source.partitions_of(id)) {
+                if !available.contains_key(&partition.id) {
+                    return Err(absent(SqlState::UNDEFINED_TABLE, "partition", &partition.name));
+                }
+                ids.insert(partition.id);
+            }
             objects.retain(|id, it| {
                 ids.contains(id)
                     || matches!(it, Descriptor::Sequence(it) if it.owner.is_some_and(|it| ids.contains(&it.table)))
@@ -280,6 +286,10 @@ impl Selection {
             let (of, table) = (table.described(), Arc::make_mut(table));
             let is_missing = |id: &u64| !chosen.contains(id) && source.enum_by_id(*id).is_none();
             self.notices.extend(close_broken_policies(source, table, is_missing, options)?);
+            if table.elements.partition_of.take_if(|it| !chosen.contains(&it.table)).is_some() {
+                self.notices
+                    .push(format!("{of} is detached: its partitioned table is not being restored"));
+            }
             let broken =
                 table.elements.foreign_keys.extract_if(.., |it| !chosen.contains(&it.parent));
             for key in broken.collect::<Vec<_>>() {

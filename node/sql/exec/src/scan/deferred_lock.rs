@@ -25,6 +25,7 @@ pub(crate) struct LockOp<'p> {
 
 struct TableLocker<'p> {
     positions: &'p [Option<usize>],
+    tableoid: Option<usize>,
     reader: ScanOp<'p>,
 }
 
@@ -32,6 +33,7 @@ impl<'p> LockOp<'p> {
     pub(crate) fn new(input: Op<'p>, targets: &'p [LockTarget]) -> Self {
         let locker = |it: &'p LockTarget| TableLocker {
             positions: &it.positions,
+            tableoid: it.tableoid,
             reader: ScanOp::new(&it.scan),
         };
         Self {
@@ -69,8 +71,13 @@ impl TableLocker<'_> {
         self.reader.scan.lock.is_some_and(|it| it.wait == LockWait::Skip)
     }
 
-    /// Returns the table's row within an input row and its key, unless an outer join has left none.
+    /// Returns the table's row within an input row and its key, unless an outer join has left none
+    /// or the row is of another partition.
     fn source_of(&self, row: &[Datum]) -> Option<(Key, Row)> {
+        let oid = Datum::Oid(self.reader.scan.table.oid());
+        if self.tableoid.is_some_and(|at| row.get(at) != Some(&oid)) {
+            return None;
+        }
         let value = |at: &Option<usize>| at.and_then(|at| row.get(at)).cloned().unwrap_or_default();
         let (table, own) =
             (&self.reader.scan.table, Row::from_iter(self.positions.iter().map(value)));

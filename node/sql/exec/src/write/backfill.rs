@@ -117,8 +117,25 @@ fn validate_not_null(table: &TableDesc, row: &[Datum]) -> Result<()> {
     Err(SqlError::new(SqlState::NOT_NULL_VIOLATION, message).with_table(table).with_column(column))
 }
 
+/// Fails if one of `rows` is outside the bound of a partition that is being validated.
+fn validate_partition(rules: &TableRules, rows: &[Row]) -> Result<()> {
+    let is_validating = rules.table.partition_of().is_some_and(|it| it.is_validating);
+    let constraint = rules.partition_constraint.as_ref().filter(|_| is_validating);
+    let Some(violated) = constraint.filter(|it| !rows.iter().all(|row| it.accepts(row))) else {
+        return Ok(());
+    };
+    let name = &rules.table.name;
+    let subject = match violated.is_default {
+        true => format!("updated partition constraint for default partition \"{name}\" would be"),
+        false => format!("partition constraint of relation \"{name}\" is"),
+    };
+    let message = format!("{subject} violated by some row");
+    Err(SqlError::new(SqlState::CHECK_VIOLATION, message).with_table(name))
+}
+
 /// Fails if one of `rows` violates a constraint that is being validated.
 pub async fn validate_rows(ctx: &mut ExecCtx<'_>, rules: &TableRules, rows: &[Row]) -> Result<()> {
+    validate_partition(rules, rows)?;
     let pending = pending_checks(&rules.table, &rules.checks);
     let alteration = rules.alteration.as_deref();
     let target = alteration.and_then(|it| Some((it, it.target.as_deref()?)));

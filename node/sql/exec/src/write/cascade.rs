@@ -20,7 +20,7 @@ use crdb_sql_plan::physical::{KeyProbe, Reference, TableRules, WriteRules};
 use crdb_value::{Datum, Result, Row, RowMap, SqlError, cast};
 
 use super::foreign_key::{Partitions, ProbeScan, check_at_end, check_before_actions, check_early};
-use super::rows::complete_row;
+use super::rows::{complete_row, leaves_partition};
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 use crate::apply::default_value;
@@ -247,6 +247,10 @@ impl TableUpdates {
             for (_, new) in &mut updates {
                 ctx.yield_budget.spend().await?;
                 let bytes = row_memory(new);
+                if leaves_partition(child, new) {
+                    let what = "a referential action that moves a row out of its partition";
+                    return Err(SqlError::unsupported(what));
+                }
                 complete_row(ctx, child, new)?;
                 ctx.reserve_memory(row_memory(new).saturating_sub(bytes))?;
             }

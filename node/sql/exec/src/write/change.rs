@@ -6,9 +6,11 @@ use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::encoding::encode_row_key;
 use crdb_sql_plan::physical::{DeletePlan, Plan, QueryPlan, Scan, UpdatePlan};
 use crdb_value::{Result, Row};
+use futures::FutureExt as _;
 
 use super::cascade::relieve_queue;
 use super::policy::{CheckedRow, check_policies};
+use super::routed_change::RoutedChange;
 use super::rows::{WriteOutcome, apply_assignments, evaluate_returning};
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
@@ -16,6 +18,9 @@ use crate::build::build;
 
 /// Runs an UPDATE.
 pub(super) async fn run_update(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
+    if let Some(routing) = &plan.rules.routing {
+        return RoutedChange::update(plan, routing).run(ctx).boxed().await;
+    }
     if can_stream(plan) && is_single_pass(ctx, &plan.query)? {
         return update_streaming(ctx, plan).await;
     }
@@ -120,6 +125,9 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
 
 /// Runs a DELETE.
 pub(super) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
+    if let Some(routing) = &plan.rules.routing {
+        return RoutedChange::delete(plan, routing).run(ctx).boxed().await;
+    }
     if is_single_pass(ctx, &plan.query)? {
         return delete_streaming(ctx, plan).await;
     }

@@ -4,6 +4,7 @@
 //! rows, their keys in all arbiters are locked, and the rows that have those keys are read. The new
 //! rows are then applied one by one.
 
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use futures::FutureExt as _;
 use super::entries::{index_entry, lock_all, rival_keys};
 use super::policy::{CheckedRow, check_policies};
 use super::regions::all_exist;
-use super::rows::{apply_assignments, complete_row};
+use super::rows::{assigned, complete_row, leaves_partition};
 use super::unique::{identity, lock_keys, lock_rows};
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
@@ -38,7 +39,8 @@ impl WrittenKeys {
         let mut seen = Self::default();
         let resolves = !matches!(plan.conflict, Conflict::Fail);
         let Some(staged) = ctx.staged.take_if(|_| resolves) else { return Ok(seen) };
-        for rows in staged.earlier.iter().filter(|rows| rows.table == plan.table.id) {
+        let earlier = staged.earlier.iter().flat_map(|it| it.partitions.iter().chain([it]));
+        for rows in Vec::from_iter(earlier.filter(|rows| rows.table == plan.table.id)) {
             for row in rows.new_rows() {
                 ctx.yield_budget.spend().await?;
                 let keys = arbiter_keys(ctx, plan, &encode_row_key(&plan.table, row), row)?;
@@ -194,6 +196,11 @@ fn is_blind(plan: &InsertPlan) -> bool {
         && !plan.rules.target.has_dependents()
 }
 
+/// Returns a row as the statement's expressions read it.
+fn as_named<'r>(plan: &InsertPlan, row: &'r [Datum]) -> Cow<'r, [Datum]> {
+    plan.rules.partition_columns.as_ref().map_or(Cow::Borrowed(row), |it| Cow::Owned(it.widen(row)))
+}
+
 /// Returns the new values of the row `old`, with which `row` conflicts, or `None` if it stays.
 async fn resolve(
     ctx: &mut ExecCtx<'_>,
@@ -216,16 +223,24 @@ async fn resolve(
             Ok(Some(row))
         }
         Conflict::DoUpdate { sets, set_subqueries, filter, filter_subqueries } => {
-            let mut pair = [old, &row].concat();
+            let mut pair = [as_named(plan, old), as_named(plan, &row)].concat();
+            let width = pair.len();
             if let Some(filter) = filter {
                 pair = apply(ctx, pair, filter_subqueries, build).await?;
                 if !filter.eval_bool(&ctx.eval(), &pair)? {
                     return Ok(None);
                 }
-                pair.truncate(old.len() + row.len());
+                pair.truncate(width);
             }
             let pair = apply(ctx, pair, set_subqueries, build).await?;
-            apply_assignments(ctx, &plan.rules.target, sets, old, &pair).map(Some)
+            let mut new = assigned(ctx, sets, old, &pair)?;
+            if leaves_partition(&plan.rules.target, &new) {
+                let message = "invalid ON UPDATE specification";
+                return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_detail(
+                    "The result tuple would appear in a different partition than the original tuple.",
+                ));
+            }
+            complete_row(ctx, &plan.rules.target, &mut new).map(|()| Some(new))
         }
         Conflict::DoNothing | Conflict::Fail => Ok(None),
     }
@@ -294,9 +309,10 @@ pub(super) async fn resolve_conflicts(
             };
             // This comes first, because the action's expressions must not see a hidden row.
             let [of_old, of_new] = &plan.conflict_checks;
-            check_policies(ctx, table, of_old, (CheckedRow::Conflicting, &old)).await?;
+            check_policies(ctx, table, of_old, (CheckedRow::Conflicting, &as_named(plan, &old)))
+                .await?;
             let Some(new) = resolve(ctx, plan, &old, row).await? else { continue };
-            check_policies(ctx, table, of_new, (CheckedRow::New, &new)).await?;
+            check_policies(ctx, table, of_new, (CheckedRow::New, &as_named(plan, &new))).await?;
             new_rows.flush(ctx, plan, &mut written).await?;
             for key in arbiter_keys(ctx, plan, &encode_row_key(table, &old), &old)? {
                 found.remove(&key);

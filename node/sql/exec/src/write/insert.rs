@@ -9,11 +9,13 @@ use crdb_sql_plan::physical::{
     ApplyItem, ApplyKind, BlockingFn, Conflict, InsertPlan, Plan, RegionSource, TableRules,
 };
 use crdb_value::{Datum, Result, Row};
+use futures::FutureExt as _;
 
 use super::cascade::relieve_queue;
 use super::conflict::{WrittenKeys, conflicts_locally, resolve_conflicts};
 use super::policy::{CheckedRow, check_policies};
 use super::regions::{infer_regions, lock_unique_keys};
+use super::routed_insert::insert_routed;
 use super::rows::{WriteOutcome, complete_row, evaluate_returning};
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
@@ -22,6 +24,9 @@ use crate::build::build;
 
 /// Runs an INSERT or UPSERT.
 pub(super) async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
+    if let Some(routing) = &plan.rules.routing {
+        return insert_routed(ctx, plan, routing, can_stream(plan)).boxed().await;
+    }
     let mut seen = WrittenKeys::of_earlier_parts(ctx, plan).await?;
     if can_stream(plan) {
         return insert_streaming(ctx, plan, seen).await;
@@ -78,8 +83,10 @@ fn can_stream(plan: &InsertPlan) -> bool {
             Plan::Show(_) => false,
         }
     }
+    let partitions = plan.rules.routing.iter().flat_map(|it| &it.partitions);
+    let mut tables = partitions.map(|it| it.rules.table.id).chain([plan.table.id]);
     !matches!(plan.query.root, Plan::Values(_))
-        && avoids_table(&plan.query.root, plan.table.id, &RefCell::default())
+        && tables.all(|table| avoids_table(&plan.query.root, table, &RefCell::default()))
 }
 
 /// Inserts the rows of a query batch by batch, without buffering them all.
@@ -119,14 +126,13 @@ async fn insert_streaming(
     Ok(outcome)
 }
 
-/// Builds full table rows and their keys from the rows of the source query.
-async fn new_rows(
+/// Builds table rows from the rows of the source query and the defaults.
+pub(super) async fn with_defaults(
     ctx: &mut ExecCtx<'_>,
     plan: &InsertPlan,
     input: Vec<Row>,
-) -> Result<Vec<(Key, Row)>> {
-    let table = &plan.table;
-    let (mut rows, mut filled) = (Vec::with_capacity(input.len()), Vec::with_capacity(input.len()));
+) -> Result<Vec<Row>> {
+    let (table, mut filled) = (&plan.table, Vec::with_capacity(input.len()));
     let in_place = plan.sources.iter().enumerate().all(|(at, from)| *from == Some(at));
     let calls = plan.defaults.iter().flatten().flat_map(|default| &default.calls);
     ctx.reserve_values(calls.filter_map(ApplyItem::drawn_sequence).collect(), input.len()).await?;
@@ -147,6 +153,17 @@ async fn new_rows(
         };
         filled.push(row);
     }
+    Ok(filled)
+}
+
+/// Builds full table rows and their keys from the rows of the source query.
+async fn new_rows(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    input: Vec<Row>,
+) -> Result<Vec<(Key, Row)>> {
+    let (table, mut rows) = (&plan.table, Vec::with_capacity(input.len()));
+    let mut filled = with_defaults(ctx, plan, input).await?;
     let is_defaulted = |it: &&RegionSource| plan.sources.get(it.column).is_none_or(Option::is_none);
     if let Some(source) = plan.rules.target.region_source.as_deref().filter(is_defaulted) {
         Box::pin(infer_regions(ctx, source, &mut filled)).await?;
@@ -172,8 +189,19 @@ async fn insert_input(
     autocommit: bool,
     seen: &mut WrittenKeys,
 ) -> Result<WriteOutcome> {
-    let table = &plan.table;
     let rows = new_rows(ctx, plan, input).await?;
+    insert_rows(ctx, plan, rows, autocommit, seen).await
+}
+
+/// Like [`insert_input`], for complete rows with their keys.
+pub(super) async fn insert_rows(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    rows: Vec<(Key, Row)>,
+    autocommit: bool,
+    seen: &mut WrittenKeys,
+) -> Result<WriteOutcome> {
+    let table = &plan.table;
     let generated = has_generated_key(plan);
     // The commit checks only the keys that are written, not those in other partitions.
     let autocommit = autocommit && !table.has_listed_prefixes();

@@ -73,6 +73,9 @@ impl ExecCtx<'_> {
 
     /// Encodes the key of a row to be written, and checks that a partition accepts the row.
     pub(super) fn row_key(&self, table: &TableDesc, row: &[Datum]) -> Result<Key> {
+        if table.is_partitioned_table() {
+            return Err(SqlError::internal("a row was not routed to a partition"));
+        }
         if !table.accepts(row) {
             let message = format!("no partition of relation \"{}\" found for row", table.name);
             let values = format_implicit_key(table, row, &self.info.env.format);
@@ -88,7 +91,7 @@ impl ExecCtx<'_> {
     }
 }
 
-fn display_value(ctx: &ExecCtx<'_>, value: &Datum, ty: crdb_value::SqlType) -> String {
+pub(super) fn display_value(ctx: &ExecCtx<'_>, value: &Datum, ty: crdb_value::SqlType) -> String {
     if value.is_null() { "null".to_owned() } else { value.to_text(ty, &ctx.info.env.format) }
 }
 
@@ -133,11 +136,23 @@ fn check_constraints(
     Ok(())
 }
 
+/// Whether the table is a partition that does not accept a row.
+pub(super) fn leaves_partition(rules: &TableRules, row: &[Datum]) -> bool {
+    rules.partition_constraint.as_ref().is_some_and(|it| !it.accepts(row))
+}
+
 /// Computes the generated columns of a row to be written, and checks its NOT NULL and CHECK
 /// constraints.
 pub(super) fn complete_row(ctx: &ExecCtx<'_>, rules: &TableRules, row: &mut Row) -> Result<()> {
     compute_columns(ctx, rules, row)?;
     check_constraints(ctx, &rules.table, &rules.checks, row)?;
+    if leaves_partition(rules, row) {
+        let name = &rules.table.name;
+        let message = format!("new row for relation \"{name}\" violates partition constraint");
+        return Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
+            .with_detail(failing_row(ctx, &rules.table, row))
+            .with_table(name));
+    }
     let conversion = rules.alteration.as_ref().and_then(|it| it.conversion.as_deref());
     let converted = RowConversion::apply_if(conversion, row).map_err(|error| {
         // The error may quote a value that the statement has not written.
@@ -167,6 +182,18 @@ pub(super) fn apply_assignments(
     old: &[Datum],
     input: &[Datum],
 ) -> Result<Row> {
+    let mut new = assigned(ctx, sets, old, input)?;
+    complete_row(ctx, rules, &mut new)?;
+    Ok(new)
+}
+
+/// Like [`apply_assignments`], without generated columns and constraints.
+pub(super) fn assigned(
+    ctx: &ExecCtx<'_>,
+    sets: &[(usize, Expr)],
+    old: &[Datum],
+    input: &[Datum],
+) -> Result<Row> {
     let mut new = old.to_vec();
     for (column, e) in sets {
         let value = e.eval(&ctx.eval(), input)?;
@@ -174,7 +201,6 @@ pub(super) fn apply_assignments(
             *slot = value;
         }
     }
-    complete_row(ctx, rules, &mut new)?;
     Ok(new)
 }
 

@@ -50,7 +50,11 @@ pub(super) async fn run_staged(
     }
     let StagedWrites { earlier, held, .. } = *ctx.staged.take().unwrap_or_default();
     let rules = plan.parts.iter().filter_map(|part| part.plan.writes().next());
-    let mut parts: Vec<(&WriteRules, StagedRows)> = rules.zip(earlier).collect();
+    let mut parts: Vec<(&WriteRules, StagedRows)> = Vec::new();
+    for (rules, mut rows) in rules.zip(earlier) {
+        parts.extend(rows.partitions.drain(..).map(|it| (rules, it)));
+        parts.push((rules, rows));
+    }
     write_parts(ctx, &mut parts).await?;
     drop(held);
     let Some((rules, _)) = parts.pop() else { return Ok(outcome) };
@@ -110,7 +114,7 @@ async fn write_parts(ctx: &mut ExecCtx<'_>, parts: &mut [(&WriteRules, StagedRow
     let mut actions = Vec::new();
     for phase in [Phase::Deletes, Phase::Updates, Phase::Inserts] {
         for (rules, rows) in parts.iter_mut() {
-            let target = &rules.target;
+            let target = rules.of(rows.table).unwrap_or(&rules.target);
             let count = match phase {
                 Phase::Deletes => {
                     write_rows(ctx, target, Changes::Delete(&rows.deletes)).await?;

@@ -86,6 +86,32 @@ pub(super) fn view_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     view.map_or(Ok(Datum::Null), |view| catalog.view_definition(view, ctx.env.dialect))
 }
 
+/// Implements `pg_get_partkeydef`.
+pub(super) fn partition_key_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
+    let table = ctx.env.catalog.as_ref().and_then(|it| it.table_by_id(oid_at(args).into()));
+    table.and_then(|it| it.partition_key_text()).map_or(Datum::Null, Datum::text)
+}
+
+/// Implements `pg_get_partition_constraintdef`.
+pub(super) fn partition_constraint_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let Some(catalog) = &ctx.env.catalog else { return Ok(Datum::Null) };
+    let Some(table) = catalog.table_by_id(oid_at(args).into()) else { return Ok(Datum::Null) };
+    Ok(catalog.partition_constraint_text(table, &ctx.env.format)?.map_or(Datum::Null, Datum::text))
+}
+
+/// Implements `pg_partition_ancestors`: a partition and its table, a partitioned table alone, or
+/// the same for an index.
+pub(super) fn partition_ancestors(ctx: &EvalCtx<'_>, args: &[Datum]) -> Vec<Datum> {
+    let (Some(catalog), oid) = (&ctx.env.catalog, oid_at(args)) else { return Vec::new() };
+    let (table, parent) = match (catalog.table_by_id(oid.into()), catalog.shown_index(oid)) {
+        (Some(table), _) => (&**table, catalog.partitioned_table_of(table).map(|it| it.oid())),
+        (_, Some((table, _))) => (table, catalog.inherited_from(table, oid)),
+        _ => return Vec::new(),
+    };
+    let own = (parent.is_some() || table.is_partitioned_table()).then_some(oid);
+    own.into_iter().chain(parent).map(Datum::Oid).collect()
+}
+
 /// Implements `pg_get_ruledef`. The only rules stand for the queries of views, and have their OIDs.
 pub(super) fn rule_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let Some(catalog) = &ctx.env.catalog else { return Ok(Datum::Null) };

@@ -6,8 +6,9 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 use super::builtin::t::{BOOL, INT, INT8, OID, TEXT};
 use super::builtin::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at, text};
 use super::catalog::{
-    constraint_text, expression_text, index_text, oid_at, rule_text, serial_sequence,
-    table_is_visible, type_is_visible, user_type_text, view_text,
+    constraint_text, expression_text, index_text, oid_at, partition_ancestors,
+    partition_constraint_text, partition_key_text, rule_text, serial_sequence, table_is_visible,
+    type_is_visible, user_type_text, view_text,
 };
 use super::version::{postgres_version_text, version_text};
 use crate::{EvalCtx, VarChange};
@@ -307,12 +308,22 @@ pub(super) const TABLE: &[Builtin] = &[
         Ok(Datum::Int(c.env.transaction_identity().id))
     })
     .stable(),
-    // psql calls these for tables with foreign keys. No table has triggers or is a partition.
+    // psql calls these for tables with foreign keys. No table has triggers.
     Builtin::new("pg_get_triggerdef", &[OID], S::Text, |_, _| Ok(Datum::Null)),
     Builtin::new("pg_get_triggerdef", &[OID, BOOL], S::Text, |_, _| Ok(Datum::Null)),
-    Builtin::new("pg_partition_ancestors", &[Arg::T(S::Regclass)], S::Regclass, |_, _| {
-        Ok(Datum::Null)
-    }),
+    Builtin::new("pg_partition_ancestors", &[Arg::T(S::Regclass)], S::Regclass, |c, a| {
+        Ok(Datum::array(S::Regclass, partition_ancestors(c, a)))
+    })
+    .set_of(&[])
+    .stable(),
+    Builtin::added("pg_partition_root", &[Arg::T(S::Regclass)], S::Regclass, |c, a| {
+        Ok(partition_ancestors(c, a).pop().unwrap_or_default())
+    })
+    .stable(),
+    Builtin::added("pg_get_partkeydef", &[OID], S::Text, |c, a| Ok(partition_key_text(c, a)))
+        .stable(),
+    Builtin::added("pg_get_partition_constraintdef", &[OID], S::Text, partition_constraint_text)
+        .stable(),
     // psql calls these for its lists. No function has a SQL body, and UTF8 is the only encoding.
     Builtin::added("pg_get_function_sqlbody", &[OID], S::Text, |_, _| Ok(Datum::Null)),
     Builtin::added("pg_char_to_encoding", &[Arg::T(S::Name)], S::Int4, |_, a| {

@@ -68,6 +68,8 @@ pub enum RangeIds {
 pub struct AddPrimaryKey {
     /// The table.
     pub table: ObjectName,
+    /// `ONLY`, which leaves out the partitions of a partitioned table.
+    pub only: bool,
     /// `IF EXISTS`.
     pub if_exists: bool,
     /// The constraint's name.
@@ -202,7 +204,8 @@ impl Display for Scatter {
 impl Display for AddPrimaryKey {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let exists = if self.if_exists { "IF EXISTS " } else { "" };
-        write!(f, "ALTER TABLE {exists}{} ADD ", self.table)?;
+        let only = if self.only { "ONLY " } else { "" };
+        write!(f, "ALTER TABLE {exists}{only}{} ADD ", self.table)?;
         if let Some(name) = &self.name {
             write!(f, "CONSTRAINT {name} ")?;
         }

@@ -13,6 +13,8 @@ use super::{
 pub struct AlterTable {
     /// The table.
     pub table: ObjectName,
+    /// `ONLY`, which leaves out the partitions of a partitioned table.
+    pub only: bool,
     /// `IF EXISTS`.
     pub if_exists: bool,
     /// The actions, in the order written.
@@ -172,7 +174,8 @@ fn if_exists(written: bool) -> &'static str {
 
 impl Display for AlterTable {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "ALTER TABLE {}{} ", if_exists(self.if_exists), self.table)?;
+        let only = if self.only { "ONLY " } else { "" };
+        write!(f, "ALTER TABLE {}{only}{} ", if_exists(self.if_exists), self.table)?;
         list(f, &self.actions)
     }
 }

@@ -133,6 +133,8 @@ pub enum ConstraintTiming {
 pub struct CreateIndex {
     /// The table.
     pub table: ObjectName,
+    /// `ONLY`, which leaves out the partitions of a partitioned table.
+    pub only: bool,
     /// `IF NOT EXISTS`.
     pub if_not_exists: bool,
     /// The index.

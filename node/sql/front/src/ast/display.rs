@@ -567,7 +567,7 @@ impl Display for TableExpr {
 
 impl Display for super::TableRef {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        self.name.fmt(f)?;
+        write!(f, "{}{}", if self.only { "ONLY " } else { "" }, self.name)?;
         if let Some(hint) = &self.index_hint {
             write!(f, "@{hint}")?;
         }

@@ -35,10 +35,16 @@ impl Display for CreateTable {
         elements.extend(self.constraints.iter().map(|it| it as &dyn Display));
         elements
             .extend(self.as_query.iter().flat_map(|it| &it.columns).map(|it| it as &dyn Display));
-        if self.as_query.is_none() || !elements.is_empty() {
+        if let Some(of) = &self.partition_of {
+            write!(f, " PARTITION OF {}", of.table)?;
+            elements.splice(0..0, of.columns.iter().map(|it| it as &dyn Display));
+        }
+        if self.as_query.is_none() && self.partition_of.is_none() || !elements.is_empty() {
             f.write_char(' ')?;
             paren_list(f, &elements)?;
         }
+        self.partition_of.iter().try_for_each(|of| write!(f, " {}", of.bound))?;
+        self.partition_key.iter().try_for_each(|key| write!(f, " {key}"))?;
         if let Some(name) = &self.region_constraint {
             write!(f, " WITH ({} = {name})", super::REGION_CONSTRAINT_PARAMETER)?;
         }
@@ -219,7 +225,7 @@ impl Display for CreateIndex {
         if let Some(name) = &self.index.name {
             write!(f, "{name} ")?;
         }
-        write!(f, "ON {} ", self.table)?;
+        write!(f, "ON {}{} ", if self.only { "ONLY " } else { "" }, self.table)?;
         index_body(f, &self.index)
     }
 }

@@ -44,7 +44,7 @@ impl Display for Statement {
                 drop.behavior.fmt(f)
             }
             Statement::Truncate(truncate) => {
-                f.write_str("TRUNCATE ")?;
+                f.write_str(if truncate.only { "TRUNCATE ONLY " } else { "TRUNCATE " })?;
                 list(f, &truncate.names)?;
                 if truncate.restart_identity {
                     f.write_str(" RESTART IDENTITY")?;
@@ -83,6 +83,7 @@ impl Statement {
             Statement::Repartition(alter) => alter.fmt(f),
             Statement::AlterRegions(alter) => alter.fmt(f),
             Statement::AlterLocality(alter) => alter.fmt(f),
+            Statement::AlterPartitions(alter) => alter.fmt(f),
             Statement::SplitAt(split) => split.fmt(f),
             Statement::UnsplitAt(unsplit) => unsplit.fmt(f),
             Statement::Relocate(relocate) => relocate.fmt(f),

@@ -38,6 +38,7 @@ mod lock;
 mod merge;
 mod name;
 mod partition;
+mod partitioned_table;
 mod persistence;
 mod policy;
 mod privilege;
@@ -93,6 +94,9 @@ pub use lock::{LockTable, TableLockMode};
 pub use merge::{Merge, MergeAction, MergeClause, MergeInsert};
 pub use name::{ColumnRef, Ident, ObjectName, Pos};
 pub use partition::{Partition, PartitionBy, PartitionValue, PartitionValues, Repartition};
+pub use partitioned_table::{
+    AlterPartitions, ColumnOptions, PartitionAction, PartitionBound, PartitionKey, PartitionOf,
+};
 pub use persistence::{OnCommit, PG_TEMP, Persistence};
 pub use policy::{PolicyAction, PolicyClauses, PolicyCommand, PolicyStatement, RowSecurityChange};
 pub use privilege::{

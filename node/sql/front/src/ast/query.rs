@@ -207,6 +207,8 @@ pub struct ShowSource {
 pub struct TableRef {
     /// The name.
     pub name: ObjectName,
+    /// `ONLY`, which leaves out the partitions of a partitioned table.
+    pub only: bool,
     /// The alias.
     pub alias: Option<TableAlias>,
     /// `@index` or `@{FORCE_INDEX=index}`.

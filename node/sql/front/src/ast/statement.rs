@@ -96,6 +96,8 @@ pub enum Statement {
     AlterRegions(Box<AlterRegions>),
     /// An ALTER TABLE that changes its locality.
     AlterLocality(Box<AlterLocality>),
+    /// ATTACH PARTITION or DETACH PARTITION.
+    AlterPartitions(Box<super::AlterPartitions>),
     /// `ALTER TABLE ... SPLIT AT`.
     SplitAt(SplitAt),
     /// `ALTER TABLE ... UNSPLIT`.
@@ -304,6 +306,10 @@ pub struct CreateTable {
     pub on_commit: Option<OnCommit>,
     /// `PARTITION BY`, unless it is `NOTHING`.
     pub partition_by: Option<PartitionBy>,
+    /// `PARTITION BY` without a list of partitions, which makes it a partitioned table.
+    pub partition_key: Option<super::PartitionKey>,
+    /// `PARTITION OF`.
+    pub partition_of: Option<super::PartitionOf>,
     /// `LOCALITY`.
     pub locality: Option<Locality>,
     /// The foreign key from which a row takes its region.
@@ -325,6 +331,8 @@ impl CreateTable {
             persistence,
             on_commit: None,
             partition_by: None,
+            partition_key: None,
+            partition_of: None,
             locality: None,
             region_constraint: None,
             unsupported: Vec::new(),
@@ -348,6 +356,8 @@ pub struct DropTable {
 pub struct Truncate {
     /// The tables.
     pub names: Vec<ObjectName>,
+    /// `ONLY`, before the first table.
+    pub only: bool,
     /// `RESTART IDENTITY`.
     pub restart_identity: bool,
     /// `CASCADE` or `RESTRICT`.

@@ -4,8 +4,8 @@
 use super::cursor::Cursor;
 use super::rename::rename;
 use super::{
-    alter_table, grant, partition, policy, regions, role, schemas, sequence, session, unsupported,
-    user_type, view, zone,
+    alter_table, grant, partition, partitioned_table, policy, regions, role, schemas, sequence,
+    session, unsupported, user_type, view, zone,
 };
 use crate::ast::{
     AlterLocality, AlteredKind, Cancel, CancelIds, CancelKind, ControlJobs, Expr, JobCommand, Pos,
@@ -77,11 +77,12 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         cursor.expect_word("INDEX")?;
     }
     let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
-    if is_table {
-        cursor.eat_word("ONLY");
-    }
+    let only = is_table && cursor.eat_word("ONLY");
     // The rest is the same for both, because a table's ranges are those of its primary index.
     let of = cursor.table_or_index()?;
+    if of.index.is_none() && partitioned_table::is_action(cursor, is_table) {
+        return partitioned_table::action(cursor, of.table, (is_table, if_exists));
+    }
     if cursor.eat_words(&["SPLIT", "AT"]) {
         let (rows, expiration) = rows_with_expiration(cursor)?;
         return Ok(Statement::SplitAt(SplitAt { of, rows, expiration, pos: start }));
@@ -123,7 +124,7 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         return Ok(rename);
     }
     if is_table && of.index.is_none() {
-        return alter_table::actions(cursor, of.table, if_exists);
+        return alter_table::actions(cursor, (of.table, only), if_exists);
     }
     alter_table::index_action(cursor, of, if_exists)
 }

@@ -64,7 +64,7 @@ pub(super) fn index_action(
 /// Parses the actions after `ALTER TABLE name`.
 pub(super) fn actions(
     cursor: &mut Cursor<'_>,
-    table: ObjectName,
+    (table, only): (ObjectName, bool),
     if_exists: bool,
 ) -> Result<Statement> {
     if let Some(switches) = policy::switches(cursor, &table, if_exists)? {
@@ -79,13 +79,14 @@ pub(super) fn actions(
     {
         return Ok(Statement::AddPrimaryKey(AddPrimaryKey {
             table,
+            only,
             if_exists,
             name,
             columns,
             pos,
         }));
     }
-    Ok(Statement::AlterTable(AlterTable { table, if_exists, actions }))
+    Ok(Statement::AlterTable(AlterTable { table, only, if_exists, actions }))
 }
 
 fn rename_action(cursor: &mut Cursor<'_>) -> Result<AlterTableAction> {

@@ -2,8 +2,8 @@
 
 use super::cursor::Cursor;
 use super::{
-    column, constraint, extension, index, partition, regions, role, schemas, sequence,
-    table_source, unsupported, user_type, view,
+    column, constraint, extension, index, partition, partitioned_table, regions, role, schemas,
+    sequence, table_source, unsupported, user_type, view,
 };
 use crate::ast::{
     CreateDatabase, CreateTable, DatabaseRegions, IndexKind, Persistence, Statement,
@@ -60,7 +60,12 @@ fn create_table(cursor: &mut Cursor<'_>, persistence: Persistence) -> Result<Sta
     let table = CreateTable::empty(cursor.object_name()?, persistence);
     let mut table = CreateTable { if_not_exists, ..table };
     if cursor.eat_words(&["PARTITION", "OF"]) {
-        return Err(ParseError::unsupported("CREATE TABLE PARTITION OF", cursor.pos()));
+        partitioned_table::partition_of(cursor, &mut table)?;
+        table_options(cursor, &mut table)?;
+        if table.on_commit.is_some() {
+            return Err(ParseError::unsupported("temporary partitions", cursor.pos()));
+        }
+        return Ok(Statement::CreateTable(Box::new(table)));
     }
     let names = table_source::column_names(cursor)?;
     if !names.is_empty() || !cursor.at(Token::LParen) {
@@ -153,7 +158,13 @@ fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()>
                 cursor.next();
                 index::storage_parameters(cursor)?;
             }
-            Some("PARTITION") if table.partition_by.is_none() => {
+            Some("PARTITION") if table.partition_by.is_some() || table.partition_key.is_some() => {
+                return cursor.syntax_here();
+            }
+            Some("PARTITION") if partitioned_table::is_key(cursor) => {
+                table.partition_key = Some(partitioned_table::key(cursor)?);
+            }
+            Some("PARTITION") => {
                 table.partition_by = partition::partition_by(cursor)?;
             }
             Some("LOCALITY") if table.locality.is_none() => {

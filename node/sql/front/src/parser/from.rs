@@ -114,23 +114,25 @@ impl Cursor<'_> {
         if let Some(call) = self.special_call(&word.unwrap_or_default())? {
             return self.table_function(call, lateral);
         }
-        let name = self.table_name()?;
+        let (only, name) = (self.at_word("ONLY"), self.table_name()?);
         if lateral || self.at(Token::LParen) {
             let call = self.plain_call(name)?;
             return self.table_function(call, lateral);
         }
         let (index_hint, ordinality) = (self.index_hint()?, self.with_ordinality());
-        Ok(TableExpr::Table(TableRef { name, alias: self.table_alias()?, index_hint, ordinality }))
+        let alias = self.table_alias()?;
+        Ok(TableExpr::Table(TableRef { name, only, alias, index_hint, ordinality }))
     }
 
     /// Parses the table of an UPDATE, DELETE or MERGE.
     pub(super) fn target_table(&mut self) -> Result<TableRef> {
+        let only = self.at_word("ONLY");
         let (name, index_hint) = (self.table_name()?, self.index_hint()?);
         let alias = if self.at_word("SET") { None } else { self.table_alias()? };
-        Ok(TableRef { name, alias, index_hint, ordinality: false })
+        Ok(TableRef { name, only, alias, index_hint, ordinality: false })
     }
 
-    /// Parses `[ONLY] name`. No table inherits from another, so ONLY has no effect.
+    /// Parses `[ONLY] name`.
     fn table_name(&mut self) -> Result<ObjectName> {
         match self.eat_word("ONLY") && self.at(Token::LParen) {
             true => self.in_parens(Self::object_name),

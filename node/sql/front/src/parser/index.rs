@@ -33,7 +33,7 @@ pub(super) fn create_index(
     let is_named = if_not_exists || cursor.peek_word().as_deref() != Some("ON");
     let name = if is_named { Some(cursor.ident()?) } else { None };
     cursor.expect_word("ON")?;
-    cursor.eat_word("ONLY");
+    let only = cursor.eat_word("ONLY");
     let table = cursor.object_name()?;
     if cursor.eat_word("USING") {
         let method = cursor.ident()?;
@@ -43,7 +43,7 @@ pub(super) fn create_index(
         }
     }
     let index = definition(cursor, name, kind, pos)?;
-    Ok(Statement::CreateIndex(Box::new(CreateIndex { table, if_not_exists, index })))
+    Ok(Statement::CreateIndex(Box::new(CreateIndex { table, only, if_not_exists, index })))
 }
 
 /// Parses the rest of a statement after `DROP INDEX`.

@@ -26,6 +26,7 @@ mod materialized_view;
 mod merge;
 mod name;
 mod partition;
+mod partitioned_table;
 mod password;
 mod policy;
 mod primary;
@@ -272,14 +273,14 @@ fn drop_object(cursor: &mut Cursor<'_>) -> Result<Statement> {
 fn truncate(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.expect_word("TRUNCATE")?;
     cursor.eat_word("TABLE");
-    cursor.eat_word("ONLY");
+    let only = cursor.eat_word("ONLY");
     let names = cursor.object_names()?;
     let restart_identity = cursor.eat_words(&["RESTART", "IDENTITY"]);
     if !restart_identity {
         cursor.eat_words(&["CONTINUE", "IDENTITY"]);
     }
     let behavior = cursor.drop_behavior();
-    Ok(Statement::Truncate(Truncate { names, restart_identity, behavior }))
+    Ok(Statement::Truncate(Truncate { names, only, restart_identity, behavior }))
 }
 
 fn explain(cursor: &mut Cursor<'_>) -> Result<Statement> {

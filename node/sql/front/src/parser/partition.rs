@@ -32,14 +32,14 @@ fn level(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<PartitionBy>> {
     }
     let columns = cursor.paren_idents()?;
     if !cursor.at(Token::LParen) {
-        // PostgreSQL's form, in which each partition is a table.
+        // Only a new table can take PostgreSQL's form, in which each partition is a table.
         return Err(ParseError::unsupported("PARTITION BY without a list of partitions", pos));
     }
     let partitions = cursor.parenthesized(|cursor| {
         cursor.expect_word("PARTITION")?;
         let name = cursor.any_ident()?;
         cursor.expect_word("VALUES")?;
-        let values = if is_list { list(cursor)? } else { range(cursor)? };
+        let values = if is_list { list(cursor)? } else { PartitionValues::Range(range(cursor)?) };
         let nested = cursor.eat_word("PARTITION");
         let partition_by = if nested { level(cursor, depth + 1)? } else { None };
         Ok(Partition { name, values, partition_by })
@@ -62,11 +62,12 @@ fn tuple_follows(cursor: &Cursor<'_>) -> bool {
         && matches!(cursor.after_parens(0).token, Token::Comma | Token::RParen)
 }
 
-fn range(cursor: &mut Cursor<'_>) -> Result<PartitionValues> {
+/// Parses `FROM (values) TO (values)`.
+pub(super) fn range(cursor: &mut Cursor<'_>) -> Result<[Vec<PartitionValue>; 2]> {
     cursor.expect_word("FROM")?;
     let from = cursor.parenthesized(value)?;
     cursor.expect_word("TO")?;
-    Ok(PartitionValues::Range([from, cursor.parenthesized(value)?]))
+    Ok([from, cursor.parenthesized(value)?])
 }
 
 fn value(cursor: &mut Cursor<'_>) -> Result<PartitionValue> {

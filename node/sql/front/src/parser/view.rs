@@ -89,7 +89,7 @@ fn recursive(name: &Ident, columns: &[Ident], query: Box<Query>) -> Box<Query> {
     let alias = TableAlias { name: name.clone(), columns: columns.to_vec() };
     let ctes = vec![Cte { alias, materialized: None, statement }];
     let name = ObjectName::unqualified(name.clone());
-    let table = TableRef { name, alias: None, index_hint: None, ordinality: false };
+    let table = TableRef { name, only: false, alias: None, index_hint: None, ordinality: false };
     let select = Select {
         distinct: Distinct::All,
         items: vec![SelectItem::Wildcard(pos)],

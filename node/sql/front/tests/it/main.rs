@@ -86,6 +86,7 @@ fn reparses(statement: &Statement) -> bool {
         | Statement::Repartition(_)
         | Statement::AlterRegions(_)
         | Statement::AlterLocality(_)
+        | Statement::AlterPartitions(_)
         | Statement::SplitAt(_)
         | Statement::UnsplitAt(_)
         | Statement::Relocate(_)

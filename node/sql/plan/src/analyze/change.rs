@@ -52,7 +52,13 @@ impl Analyzer<'_> {
             privilege == TRUNCATE && (table.is_emptied_at_commit() || table.is_materialized());
         let table =
             table.require(&mut self.needs, self.run_as, if is_exempt { 0 } else { privilege });
+        let table = &self.snapshot.widened(table);
         let mut scan = self.scan_of(table, target)?;
+        scan.source
+            .partitions
+            .iter_mut()
+            .filter_map(Arc::get_mut)
+            .for_each(|it| it.is_target = true);
         scan.source.lock = Some(RowLock::WRITE);
         let mut scope = table_scope(table, &database, scan.columns());
         rename_scope(&mut scope, target.alias.as_ref().map(|it| &it.name));
@@ -129,7 +135,7 @@ impl Analyzer<'_> {
             self.ctes.pop();
         }
         let new_checks = self.policy_checks(&table, &PolicyUse::UPDATED.with_reads(reads))?;
-        let rules = self.write_rules(&table, Changes::update(&table, assigned))?;
+        let rules = self.target_rules(&table, Changes::update(&table, assigned))?;
         let (query, returning) = (self.finish(plan)?, bind_returning(returning, &layout)?);
         let sets = sets
             .into_iter()
@@ -156,7 +162,7 @@ impl Analyzer<'_> {
         }
         let (query, returning) = (self.finish(plan)?, bind_returning(returning, &layout)?);
         let rules =
-            self.write_rules(&table, Changes { deletes: true, truncates, ..Changes::default() })?;
+            self.target_rules(&table, Changes { deletes: true, truncates, ..Changes::default() })?;
         let plan = DeletePlan { table, rules, query, returning };
         Ok((StatementPlan::Delete(Box::new(plan)), columns))
     }

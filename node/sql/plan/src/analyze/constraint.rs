@@ -166,6 +166,9 @@ fn foreign_key(
         let message = format!("referenced relation \"{}\" is not a table", parent.name);
         return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
     }
+    if parent.is_partitioned_table() {
+        return Err(SqlError::unsupported("a foreign key to a partitioned table"));
+    }
     if parent.on_commit == OnCommit::DeleteRows && table.on_commit != OnCommit::DeleteRows {
         let message = "unsupported ON COMMIT and foreign key combination";
         return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_detail(format!(

@@ -69,6 +69,7 @@ impl EarlyNeeds<'_> {
             S::AddPrimaryKey(it) => self.owner(&it.table),
             S::Policy(it) => self.owner(&it.table),
             S::AlterLocality(it) => self.owner(&it.table),
+            S::AlterPartitions(it) => self.owner(&it.name),
             S::Repartition(it) => self.owner(&it.of.table),
             S::SplitAt(ast::SplitAt { of, .. }) | S::UnsplitAt(ast::UnsplitAt { of, .. }) => {
                 self.owner(&of.table)

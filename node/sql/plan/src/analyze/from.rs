@@ -76,7 +76,10 @@ impl Analyzer<'_> {
         table: &Arc<TableDesc>,
         item: &ast::TableRef,
     ) -> Result<TableScan> {
-        let mut source = self.table_scan(table)?;
+        let mut source = match table.is_partitioned_table() {
+            true => self.partitioned_scan(table, item)?,
+            false => self.table_scan(table)?,
+        };
         apply_hint(Some(&mut source), item.index_hint.as_ref())?;
         self.redirect_padded_hint(&mut source)?;
         item.index_hint.iter().for_each(|it| self.needs.add_hint(self.run_as, table, &it.value));
@@ -122,8 +125,11 @@ impl Analyzer<'_> {
         let (plan, mut scope) = match relation {
             NamedRelation::Table(table, database) => {
                 let table = table.require(&mut self.needs, self.run_as, SELECT);
-                let (Subplan { node, columns }, types) = self.table_rows(table, item)?;
-                let mut scope = table_scope(table, &database, columns);
+                let wide = self.snapshot.widened(table);
+                let (Subplan { node, columns }, types) = self.table_rows(&wide, item)?;
+                // A stored query can name only stored columns.
+                let named = if self.bindings.is_some() { table } else { &wide };
+                let mut scope = table_scope(named, &database, columns);
                 let typed = scope.columns.iter_mut().zip(types);
                 for (column, ty) in typed.filter(|(column, ty)| column.spec.ty != *ty) {
                     column.spec = TypeSpec::plain(ty);
@@ -237,7 +243,11 @@ impl Analyzer<'_> {
             function.alias.as_ref().map_or(function.call.name.last(), |it| &it.name).value.clone();
         let single = call.ty() != SqlType::Record;
         // A single column takes the table's name, unless the function names it.
-        let column = if name.contains("_array_elements") { "value" } else { &table };
+        let column = match &*name {
+            "pg_partition_ancestors" => "relid",
+            _ if name.contains("_array_elements") => "value",
+            _ => &table,
+        };
         self.bind(|it| it.function_columns.extend(single.then(|| (pos, column.to_owned()))));
         // A record is computed once for all its fields.
         let mut plan = self.plan_srfs(Node::default(), &mut [&mut call.expr])?;

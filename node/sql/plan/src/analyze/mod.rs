@@ -32,6 +32,7 @@ mod from;
 mod group;
 mod grouping_sets;
 mod index;
+mod inheritance;
 mod join;
 mod locality;
 mod locked_items;
@@ -47,10 +48,12 @@ mod operator;
 mod output;
 mod output_name;
 mod partition;
+mod partitioned_table;
 mod planning;
 mod query;
 mod raw;
 mod recursion;
+mod routing;
 mod row_security;
 mod rules;
 mod scope;
@@ -91,6 +94,7 @@ pub use create_view::{new_condition, new_view};
 pub use early_needs::check_early_needs;
 pub use enums::{find_enum, named_enums, undefined_type, with_renamed_labels, with_renamed_types};
 pub use index::{add_index, is_index_name, readable_indexes};
+pub use inheritance::{Inheritance, inherited_primary_key};
 pub use locality::{
     apply_locality, check_unplaced, missing_region_column, placed_error, set_region_constraint,
 };
@@ -104,6 +108,7 @@ pub use objects::{
     grant_objects, resolve_database, resolve_schema, schema_database, target_schema,
 };
 pub use partition::apply_partitioning;
+pub use partitioned_table::{partition_definition, partition_place};
 pub use rules::{job_rules, verified_rules};
 pub use sequence::{apply_options, new_sequence};
 pub use table::{new_table, with_primary_key};

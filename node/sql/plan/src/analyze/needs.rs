@@ -135,6 +135,7 @@ pub fn statement_needs(statement: &Statement) -> Option<Vec<Need>> {
         | S::Repartition(_)
         | S::AlterRegions(_)
         | S::AlterLocality(_)
+        | S::AlterPartitions(_)
         | S::Inspect(_) => Vec::new(),
         S::SplitAt(_) | S::UnsplitAt(_) | S::Scatter(_) | S::Copy(_) => Vec::new(),
         S::View(_) | S::Type(_) | S::CreateExtension(_) | S::DropExtension(_) => Vec::new(),

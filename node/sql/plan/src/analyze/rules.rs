@@ -9,7 +9,7 @@ use crdb_sql_catalog::alteration::{Alteration, Stage};
 use crdb_sql_catalog::elements::{Check, Elements, ForeignKey, IndexState, KeyAction, Validity};
 use crdb_sql_catalog::{CatalogData, TableDesc, TableUse};
 use crdb_sql_expr::{CmpOp, Expr};
-use crdb_value::{Result, TypeSpec};
+use crdb_value::{Result, SqlError, TypeSpec};
 
 use super::Analyzer;
 use super::context::AnalysisContext;
@@ -96,6 +96,14 @@ fn enforced_key<'k>(child: &TableDesc, key: &'k ForeignKey) -> Cow<'k, ForeignKe
     Cow::Owned(ForeignKey { on_delete: no_action, on_update: no_action, ..key.clone() })
 }
 
+/// Lists the foreign keys to a table, except the templates that partitioned tables have.
+fn enforced_keys_to(
+    catalog: &CatalogData,
+    table: u64,
+) -> impl Iterator<Item = (&Arc<TableDesc>, &ForeignKey)> {
+    catalog.foreign_keys_to(table).filter(|(child, _)| !child.is_partitioned_table())
+}
+
 /// Plans the rules of a table for a schema change job, and lists the tables that they use.
 pub fn job_rules(
     info: AnalysisContext<'_>,
@@ -157,17 +165,30 @@ impl Analyzer<'_> {
         table: &Arc<TableDesc>,
         changes: Changes,
     ) -> Result<WriteRules> {
-        let mut written = BTreeMap::from([(table.id, (table, changes))]);
-        let (mut open, mut reenters_target) = (vec![table.id], false);
+        if table.is_partitioned_table() {
+            return Err(SqlError::unsupported("this statement on a partitioned table"));
+        }
+        self.rules_of_targets(table, vec![(table, changes)])
+    }
+
+    /// Plans the rules of a write that names `table`, and changes the rows of `targets`.
+    pub(super) fn rules_of_targets(
+        &mut self,
+        table: &Arc<TableDesc>,
+        targets: Vec<(&Arc<TableDesc>, Changes)>,
+    ) -> Result<WriteRules> {
+        let mut written = BTreeMap::from_iter(targets.into_iter().map(|it| (it.0.id, it)));
+        let targets = BTreeSet::from_iter(written.keys().copied());
+        let (mut open, mut reenters_target) = (Vec::from_iter(targets.iter().copied()), false);
         while let Some((id, (_, changes))) =
             open.pop().and_then(|id| Some((id, written.get(&id)?.clone())))
         {
-            for (child, key) in self.snapshot.foreign_keys_to(id) {
+            for (child, key) in enforced_keys_to(self.snapshot, id) {
                 let caused = changes.caused_by(&enforced_key(child, key)).with_generated(child);
                 if caused == Changes::default() {
                     continue;
                 }
-                reenters_target |= child.id == table.id;
+                reenters_target |= targets.contains(&child.id);
                 let (_, known) =
                     written.entry(child.id).or_insert_with(|| (child, Changes::default()));
                 let before = known.clone();
@@ -182,7 +203,8 @@ impl Analyzer<'_> {
             .values()
             .map(|(table, changes)| self.table_rules(table, changes))
             .collect::<Result<_>>()?;
-        Ok(WriteRules { target: self.table_rules(table, &own)?, cascades, reenters_target })
+        let target = self.table_rules(table, &own)?;
+        Ok(WriteRules { target, cascades, reenters_target, routing: None, partition_columns: None })
     }
 
     fn table_rules(&mut self, table: &Arc<TableDesc>, changes: &Changes) -> Result<TableRules> {
@@ -192,6 +214,7 @@ impl Analyzer<'_> {
             table: Arc::clone(table),
             checks: Vec::new(),
             generated: Vec::new(),
+            partition_constraint: None,
             fills: Vec::new(),
             alteration: None,
             second_layout: None,
@@ -202,6 +225,7 @@ impl Analyzer<'_> {
         };
         if changes.inserts || !changes.columns.is_empty() {
             rules.checks = self.checks(table)?;
+            rules.partition_constraint = catalog.partition_constraint(table)?.map(Arc::new);
             rules.generated = self.generated_columns(table)?;
             self.plan_alteration(&mut rules)?;
         }
@@ -215,7 +239,7 @@ impl Analyzer<'_> {
             rules.region_source = self.region_source(table)?.map(Arc::new);
         }
         if changes.deletes || !changes.columns.is_empty() {
-            let keys = catalog.foreign_keys_to(table.id);
+            let keys = enforced_keys_to(catalog, table.id);
             for (child, key) in
                 keys.filter(|(_, key)| changes.deletes || changes.updates(&key.parent_columns))
             {

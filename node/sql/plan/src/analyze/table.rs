@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sql_catalog::acl::CREATE;
+use crdb_sql_catalog::comment::NamedComment;
 use crdb_sql_catalog::elements::{Elements, IndexState, SecondaryIndex, Validity};
 use crdb_sql_catalog::encoding::is_key_type;
 use crdb_sql_catalog::{
@@ -21,6 +22,7 @@ use super::locality::{
     apply_locality, implicit_region_column, restore_region_key, set_region_constraint,
 };
 use super::names::{column_id, generated_name, key_column, new_name};
+use super::partitioned_table::partition_key;
 use super::table_source::{Like, query_columns};
 use super::{Analyzer, apply_partitioning};
 use crate::physical::Column;
@@ -86,6 +88,20 @@ pub fn new_table(
     if let Some(locality) = &create.locality {
         desc = apply_locality(snapshot, &desc, locality)?;
     }
+    desc.elements.partition_key = partition_key(info, snapshot, create, &desc)?;
+    let comments = add_elements(info, snapshot, (create, &likes), &mut desc)?;
+    set_region_constraint(snapshot, &mut desc, create.region_constraint.as_ref())?;
+    desc.check_partitioned_keys()?;
+    Ok(NewTable { desc, sequences, comments })
+}
+
+/// Adds the indexes and constraints to a new table, and returns the comments that LIKE copies.
+fn add_elements(
+    info: AnalysisContext<'_>,
+    snapshot: &CatalogData,
+    (create, likes): (&ast::CreateTable, &[Like<'_>]),
+    desc: &mut TableDesc,
+) -> Result<Vec<NamedComment>> {
     let constraints =
         create.columns.iter().flat_map(|def| &def.constraints).chain(&create.constraints);
     // A foreign key may reference a unique constraint that is declared after it.
@@ -102,14 +118,13 @@ pub fn new_table(
         }
         add_constraint(info, snapshot, desc, constraint, (IndexState::Public, Validity::Valid))
     };
-    others.into_iter().try_for_each(|it| add(&mut desc, it))?;
+    others.into_iter().try_for_each(|it| add(desc, it))?;
     let mut comments = Vec::new();
-    for like in &likes {
-        comments.extend(like.add_elements(&mut desc)?);
+    for like in likes {
+        comments.extend(like.add_elements(desc)?);
     }
-    keys.into_iter().try_for_each(|it| add(&mut desc, it))?;
-    set_region_constraint(snapshot, &mut desc, create.region_constraint.as_ref())?;
-    Ok(NewTable { desc, sequences, comments })
+    keys.into_iter().try_for_each(|it| add(desc, it))?;
+    Ok(comments)
 }
 
 /// Builds the columns of a new table in their order, and the sequences that they own.

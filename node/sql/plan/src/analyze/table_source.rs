@@ -227,7 +227,7 @@ fn identity_like(column: &ColumnDesc, old: &SequenceDesc) -> ast::Identity {
 }
 
 /// Returns the definition of an index, without its name.
-fn index_def(table: &TableDesc, index: &SecondaryIndex) -> Result<ast::IndexDef> {
+pub(super) fn index_def(table: &TableDesc, index: &SecondaryIndex) -> Result<ast::IndexDef> {
     let name = |id: u32| {
         let column = table.columns.iter().find(|it| it.id == id);
         Ident::synthetic(column.map_or("", |it| &it.name))

@@ -187,7 +187,7 @@ impl Analyzer<'_> {
         // The creator of a table needs no USAGE on its schema to fill it.
         let run_as = if insert.fills_new_table { RunAs::Invoker } else { self.run_as };
         let privilege = if table.is_materialized() { 0 } else { INSERT };
-        let table = Arc::clone(table.require(&mut self.needs, run_as, privilege));
+        let table = self.snapshot.widened(table.require(&mut self.needs, run_as, privilege));
         let targets = insert_targets(&insert.columns, &table)?;
         let named = !insert.columns.is_empty();
         let (query, targets) = self.insert_source(&table, &insert.source, targets, named)?;
@@ -219,7 +219,7 @@ impl Analyzer<'_> {
             Conflict::DoUpdate { sets, .. } => sets.iter().map(|(at, _)| *at).collect(),
         };
         let changes = Changes { inserts: true, ..Changes::update(&table, updated.iter().copied()) };
-        let mut rules = self.write_rules(&table, changes)?;
+        let mut rules = self.target_rules(&table, changes)?;
         if matches!(conflict, Conflict::Fail) && table.is_regional_by_row() {
             rules.target.trust_generated_ids(&sources);
         }
@@ -260,7 +260,7 @@ impl Analyzer<'_> {
             conflict_checks,
             returning,
         };
-        Ok((StatementPlan::Insert(Box::new(plan)), columns))
+        Ok((StatementPlan::Insert(self.routed_insert(insert, plan)?), columns))
     }
 
     /// Plans the rows to insert, with each value cast to its column's type.

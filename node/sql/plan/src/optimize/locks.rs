@@ -6,15 +6,15 @@
 use std::collections::BTreeSet;
 
 use crdb_sql_expr::Expr;
-use crdb_value::Result;
 use crdb_value::stack::maybe_grow;
+use crdb_value::{Result, SqlError};
 
 use super::cost::{Cost, LOCAL_ROUND_TRIP, SEEK};
 use super::optimizer::Optimizer;
 use super::order::RowOrder;
 use super::planned::{Goal, Planned, position};
 use crate::logical::scalar::add_columns;
-use crate::logical::{ColumnSet, Locking, Node, Op, TableScan};
+use crate::logical::{ColumnId, ColumnSet, Locking, Node, Op, TableScan};
 use crate::physical::{Join, JoinKind, JoinStrategy, KeyLookup, LockTarget, LockWait, Plan, Scan};
 use crate::rewrite::Pushdown;
 
@@ -45,6 +45,13 @@ impl ExcessLocks {
                 return self.tables.extend(excess.map(|it| it.table.id));
             }
             Plan::Join(join) => return maybe_grow(|| self.visit_join(join, read_ahead)),
+            // Only the partitions of a table can lock within a union.
+            Plan::SetOp { left, right, .. } => {
+                return [left, right].iter().for_each(|it| self.visit_branch(it, read_ahead));
+            }
+            Plan::Merge { inputs, .. } => {
+                return inputs.iter().for_each(|it| self.visit_branch(it, read_ahead));
+            }
             Plan::Project { input, .. } | Plan::Lock { input, .. } => (input, dropped),
             Plan::Sort { input, .. } if self.has_limit => (input, Dropped::Most),
             Plan::Sort { input, .. }
@@ -57,6 +64,10 @@ impl ExcessLocks {
             _ => return,
         };
         maybe_grow(|| self.visit(input, dropped, is_keyed));
+    }
+
+    fn visit_branch(&mut self, plan: &Plan, dropped: Dropped) {
+        maybe_grow(|| self.visit(plan, dropped, false));
     }
 
     fn visit_join(&mut self, join: &Join, dropped: Dropped) {
@@ -143,21 +154,39 @@ impl Optimizer<'_> {
             }
             excess = Some(found.tables);
         }
-        let (mut input, mut scans) = (input.clone(), Vec::new());
-        input.rewrite_up(&mut |node| {
-            if let Node::Scan(scan) = node
-                && locking.scans.contains(&Expr::Column(scan.first))
-                && excess.as_ref().is_none_or(|it| it.contains(&scan.source.table.id))
+        let (mut input, mut scans, mut partitions) = (input.clone(), Vec::new(), Vec::new());
+        let is_locked = |first: &ColumnId| locking.scans.contains(&Expr::Column(*first));
+        let defer = |node: &mut Node| match node {
+            Node::Scan(scan)
+                if excess.as_ref().is_none_or(|it| it.contains(&scan.source.table.id)) =>
             {
-                scans.push(TableScan::clone(scan));
+                let locking = TableScan::clone(scan);
                 scan.source.deferred_lock = scan.source.lock.take();
+                Some(locking)
             }
+            _ => None,
+        };
+        input.rewrite_up(&mut |node| match node {
+            Node::Scan(scan) if is_locked(&scan.first) => scans.extend(defer(node)),
+            Node::SetOp(union) if union.columns.first().is_some_and(is_locked) => {
+                let columns = union.columns.clone();
+                node.rewrite_up(&mut |it| {
+                    partitions.extend(defer(it).map(|it| (it.source, columns.clone())));
+                });
+            }
+            _ => {}
         });
-        self.lock_late(&scans, &input, goal)
+        self.lock_late((&scans, &partitions), &input, goal)
     }
 
-    /// Plans `input`, whose `scans` do not lock, and an operator on top that does.
-    fn lock_late(&mut self, scans: &[TableScan], input: &Node, goal: Goal<'_>) -> Result<Planned> {
+    /// Plans `input`, whose `scans` and `partitions` do not lock, and an operator on top that does.
+    /// Each partition comes with the columns of its union.
+    fn lock_late(
+        &mut self,
+        (scans, partitions): (&[TableScan], &[(Scan, Vec<ColumnId>)]),
+        input: &Node,
+        goal: Goal<'_>,
+    ) -> Result<Planned> {
         // The operator compares every column that the query has used with the locked row.
         let mut used = ColumnSet::new();
         input.each_node(&mut |node| node.each_expr(&mut |e| add_columns(e, &mut used)));
@@ -166,14 +195,30 @@ impl Optimizer<'_> {
             let is_key = |id: usize| scan.source.table.is_key_column(id - scan.first);
             needed.extend(scan.columns().filter(|id| used.contains(id) || is_key(*id)));
         }
+        needed.extend(partitions.iter().flat_map(|(_, columns)| columns));
         let mut planned = self.plan(input, Goal { needed: &needed, ..goal })?;
         let target = |logical: &TableScan| {
             let place = |id| position(&planned.layout, id).filter(|_| needed.contains(&id));
             let positions: Vec<Option<usize>> = logical.columns().map(place).collect();
             let needed = positions.iter().map(Option::is_some).collect();
-            LockTarget { scan: Scan { needed, ..logical.source.clone() }, positions }
+            LockTarget {
+                scan: Scan { needed, ..logical.source.clone() },
+                positions,
+                tableoid: None,
+            }
         };
-        let targets: Vec<LockTarget> = scans.iter().map(target).collect();
+        let mut targets: Vec<LockTarget> = scans.iter().map(target).collect();
+        for (scan, ids) in partitions {
+            let place = |at: &usize| position(&planned.layout, *ids.get(*at)?);
+            let columns = scan.partition_columns.as_deref();
+            let (columns, tableoid) = (columns.zip(columns.and_then(|it| place(&it.tableoid))))
+                .ok_or_else(|| SqlError::internal("a locked partition is not in its rows"))?;
+            targets.push(LockTarget {
+                scan: Scan { needed: vec![true; columns.positions.len()], ..scan.clone() },
+                positions: columns.positions.iter().map(place).collect(),
+                tableoid: Some(tableoid),
+            });
+        }
         if targets.is_empty() {
             return Ok(planned);
         }

@@ -10,7 +10,7 @@ use super::optimizer::{Optimizer, Settings};
 use super::selectivity::LIST_VALUES;
 use crate::logical::{ColumnId, ColumnIds, Item, ItemKind, Node, Query};
 use crate::physical::{ApplyItem, ParameterUse, Plan, SlotPlan};
-use crate::rewrite::{REWRITES, bind_parameters, fold_tests};
+use crate::rewrite::{REWRITES, bind_parameters, expand_partitions, fold_tests};
 
 pub(crate) struct PlannedQuery {
     pub(crate) root: Plan,
@@ -62,6 +62,7 @@ fn rewrite(
     };
     show("as written", query);
     if !settings.is_enabled {
+        expand_partitions(query, ids, settings.env);
         return Ok(());
     }
     if let Some(values) = settings.values {
@@ -75,7 +76,10 @@ fn rewrite(
         }
         show(name, query);
     }
-    settings.interrupt.check()
+    settings.interrupt.check()?;
+    expand_partitions(query, ids, settings.env);
+    show("expand partitioned tables", query);
+    Ok(())
 }
 
 impl Optimizer<'_> {

@@ -48,13 +48,14 @@ pub use query::{
     SlotPlan, SubqueryKind,
 };
 pub use row_lock::{LockTarget, LockWait, RowLock};
-pub(crate) use scan::IndexHint;
 pub use scan::{Access, Scan, ScanOrder, ScanSpans};
+pub(crate) use scan::{IndexHint, PartitionScans};
 pub use statement::{Explain, ExplainFormat, StagedPart, StagedPlan, StatementPlan};
 pub use virtual_keys::KeyCondition;
 pub(crate) use window::{Frame, RangeArithmetic};
 pub use window::{Ranking, Window, WindowFunction};
 pub use write::{
     ColumnDefault, Conflict, DeletePlan, ForeignKeyPlan, IndexWriter, InsertPlan, KeyProbe,
-    PolicyCheck, Reference, RegionSource, TableRules, UpdatePlan, WriteRules,
+    PolicyCheck, Reference, RegionSource, RoutedPartition, Routing, TableRules, UpdatePlan,
+    WriteRules,
 };

@@ -12,6 +12,8 @@ pub struct LockTarget {
     /// For each column of the table that `scan` needs, its position in the input. The key columns
     /// are among them.
     pub positions: Vec<Option<usize>>,
+    /// The position of `tableoid`, if the table is a partition that has only some of the rows.
+    pub tableoid: Option<usize>,
 }
 
 /// The lock that a scan takes on each row that it returns.

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use crdb_keys::Span;
+use crdb_sql_catalog::partition_bound::PartitionBound;
+use crdb_sql_catalog::partitioned_table::PartitionColumns;
 use crdb_sql_catalog::{KeyColumn, TableDesc, entry_prefix};
 use crdb_sql_expr::{EvalCtx, Expr};
 use crdb_value::{Datum, Result};
@@ -48,6 +50,15 @@ pub struct ScanSpans {
     pub groups: Vec<Vec<Lane>>,
     /// Whether the spans are as narrow as planned. They are not if a subquery has too many rows.
     pub is_exact: bool,
+}
+
+/// The partitions that stand for a partitioned table in a scan.
+#[derive(Debug)]
+pub(crate) struct PartitionScans {
+    /// A scan of each partition, in the order of their bounds.
+    pub(crate) scans: Vec<(Scan, PartitionBound)>,
+    /// Whether it finds the rows that an UPDATE or DELETE changes.
+    pub(crate) is_target: bool,
 }
 
 /// A scan of a table.
@@ -98,6 +109,10 @@ pub struct Scan {
     pub(crate) estimated_rows: Option<f64>,
     /// The estimated number of keys in its spans.
     pub(crate) estimated_keys: f64,
+    /// The partitions of a partitioned table, which replace the scan before it is optimized.
+    pub(crate) partitions: Option<Arc<PartitionScans>>,
+    /// The places of its columns, if it reads a partition on behalf of a partitioned table.
+    pub(crate) partition_columns: Option<Arc<PartitionColumns>>,
 }
 
 impl Scan {
@@ -129,6 +144,8 @@ impl Scan {
             is_remote: false,
             estimated_rows: None,
             estimated_keys: 0.0,
+            partitions: None,
+            partition_columns: None,
         }
     }
 

@@ -1,9 +1,12 @@
 //! The plans of INSERT, UPDATE and DELETE, with the indexes and constraints that they maintain.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::elements::{ForeignKey, IndexState, KeyAction};
+use crdb_sql_catalog::partition_bound::BoundIndex;
+use crdb_sql_catalog::partitioned_table::{PartitionColumns, PartitionConstraint};
 use crdb_sql_catalog::role::RoleId;
 use crdb_sql_expr::Expr;
 use crdb_value::{Datum, Row, SqlType};
@@ -105,10 +108,38 @@ pub struct PolicyCheck {
 #[derive(Clone, Debug)]
 pub struct WriteRules {
     pub target: TableRules,
-    /// The other tables that referential actions can write.
+    /// The partitions of the target, and the other tables that referential actions can write.
     pub cascades: Vec<TableRules>,
     /// Whether a referential action can write the target table.
     pub reenters_target: bool,
+    /// The partitions that get the rows, if the target is a partitioned table.
+    pub routing: Option<Box<Routing>>,
+    /// The conversion to the rows that the statement's expressions read, if it names the
+    /// partitioned table of the target.
+    pub partition_columns: Option<Arc<PartitionColumns>>,
+}
+
+/// The routing of the rows of a partitioned table to its partitions.
+#[derive(Clone, Debug)]
+pub struct Routing {
+    /// The positions of the columns of the partition key.
+    pub key: Vec<usize>,
+    /// The bounds of `partitions`.
+    pub bounds: BoundIndex,
+    pub partitions: Vec<RoutedPartition>,
+    /// The position in `partitions` of each OID.
+    pub by_oid: BTreeMap<u32, usize>,
+}
+
+/// A partition that a statement writes through its partitioned table.
+#[derive(Clone, Debug)]
+pub struct RoutedPartition {
+    pub rules: TableRules,
+    pub columns: Arc<PartitionColumns>,
+    /// The defaults of its row ids, by position.
+    pub row_ids: Vec<(usize, ColumnDefault)>,
+    /// The statement for this partition alone, without a query, if it is an INSERT.
+    pub insert: Option<InsertPlan>,
 }
 
 impl WriteRules {
@@ -137,6 +168,8 @@ pub struct TableRules {
     pub table: Arc<TableDesc>,
     /// The CHECK constraints, sorted by name.
     pub checks: Vec<(String, Expr)>,
+    /// The constraint of a partition.
+    pub partition_constraint: Option<Arc<PartitionConstraint>>,
     /// The generated columns, each with its position.
     pub generated: Vec<(usize, Expr)>,
     /// The defaults of the new columns that the existing rows are still getting, by position.

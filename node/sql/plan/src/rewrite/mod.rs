@@ -12,6 +12,8 @@ mod existence;
 mod hoist;
 mod on_subqueries;
 mod outer_joins;
+mod partition_pruning;
+mod partitions;
 mod prune;
 mod pushdown;
 mod row_numbers;
@@ -46,3 +48,11 @@ pub(crate) const REWRITES: &[(&str, Rule)] = &[
     ("limit numbered rows", row_numbers::limit),
     ("drop unused columns and joins", prune::prune),
 ];
+
+/// Replaces the scans of partitioned tables with those of their partitions. Unlike the rewrites,
+/// this is not optional.
+pub(crate) fn expand_partitions(query: &mut Query, ids: &mut ColumnIds, env: &crdb_sql_expr::Env) {
+    if partitions::expand(query, ids, env) {
+        prune::prune(query, ids);
+    }
+}
