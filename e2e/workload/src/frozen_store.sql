@@ -83,6 +83,10 @@ INSERT INTO app.typed VALUES ('{abc}', '{"zz": 1, "b": [1.50]}', '{"z":1, "a":2}
     '12:00-02', '1 day 2 hours', '{{1,2},{3,4}}');
 CREATE VIEW app.counted AS SELECT 7 / 2 AS half, raw -> 'z' AS z FROM app.typed;
 CREATE MATERIALIZED VIEW app.kept AS SELECT tags, first FROM app.typed;
+CREATE TABLE app.parted (k int PRIMARY KEY, v text) PARTITION BY RANGE (k);
+CREATE TABLE app.parted_low PARTITION OF app.parted FOR VALUES FROM (MINVALUE) TO (10);
+CREATE TABLE app.parted_rest PARTITION OF app.parted DEFAULT;
+INSERT INTO app.parted VALUES (1, 'low'), (10, 'rest');
 RESET dialect;
 COMMENT ON TABLE app.altered IS 'A comment';
 RESET database;

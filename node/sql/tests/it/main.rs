@@ -39,6 +39,7 @@ mod online_changes;
 mod optimizer;
 mod order;
 mod overlapping_keys;
+mod partitioned_tables;
 mod partitions;
 mod plan_memory;
 mod prepared;

@@ -42,6 +42,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "merge",
     "named_objects_and_ddl",
     "nested_statements",
+    "partitioned_tables",
     "postgres_expressions",
     "postgres_order",
     "postgres_types",
@@ -135,7 +136,7 @@ scripts! {
     settings
     comments dump extensions catalogs_15
     dialect_results postgres_expressions postgres_order postgres_types stored_dialects
-    schemas table_sources temporary_tables
+    schemas table_sources temporary_tables partitioned_tables
     enums views view_dependencies view_privileges materialized_views
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones

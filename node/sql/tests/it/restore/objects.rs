@@ -386,3 +386,28 @@ fn the_foreign_keys_of_different_tables_keep_their_order() {
     let keys = "SELECT conname FROM pg_constraint WHERE contype = 'f' ORDER BY oid";
     assert_eq!(sql(&target, keys), ["a_f_fkey", "b_f_fkey"]);
 }
+
+#[test]
+fn a_partitioned_table_is_restored_with_its_partitions() {
+    let seed = crdb_testkit::seed();
+    let script = "CREATE TYPE mood AS ENUM ('sad', 'ok');\
+        CREATE TABLE p (m mood PRIMARY KEY, n INT, UNIQUE (n, m)) PARTITION BY LIST (m);\
+        CREATE TABLE sad PARTITION OF p FOR VALUES IN ('sad'); CREATE TABLE rest PARTITION OF p DEFAULT;\
+        INSERT INTO p VALUES ('sad', 1), ('ok', 2)";
+    let name = backed_up(&cluster_with(seed, script));
+    let whole = cluster_with(seed, OTHER_IDS);
+    restore(&whole, spec(&name, tables("p")));
+    for key in ["m", "n, m"] {
+        let upsert = format!("INSERT INTO p VALUES ('sad', 1) ON CONFLICT ({key}) DO NOTHING");
+        sql(&whole, &upsert);
+    }
+    assert_eq!(
+        sql(&whole, "SELECT tableoid::regclass, * FROM p ORDER BY n"),
+        ["sad sad 1", "rest ok 2"]
+    );
+    let bound = "SELECT relpartbound FROM pg_class WHERE relname = 'sad'";
+    assert_eq!(sql(&whole, bound), ["FOR VALUES IN ('sad')"]);
+    let alone = cluster(seed);
+    restore(&alone, spec(&name, tables("sad")));
+    assert_eq!(sql(&alone, "INSERT INTO sad VALUES ('ok', 3); SELECT count(*) FROM sad"), ["2"]);
+}
