@@ -1,13 +1,29 @@
-//! Collations. All that exist compare by bytes, so a column keeps its own only to show it.
+//! Collations: those that compare by bytes, and those of languages.
+//!
+//! All are deterministic, so equality, hashes and stored keys are always those of the bytes.
+
+use std::sync::LazyLock;
 
 use crdb_sqlfront::ast;
 use crdb_value::system_names::{DEFAULT_COLLATION, PG_CATALOG};
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 use prost::Message;
 
-/// The name and OID of each collation. Descriptors store the OIDs.
-pub const COLLATIONS: [(&str, u32); 4] =
+/// The name and OID of each collation that compares by bytes. Descriptors store the OIDs.
+const BYTE_ORDERS: [(&str, u32); 4] =
     [("default", DEFAULT_COLLATION), ("C", 950), ("POSIX", 951), ("ucs_basic", 12_340)];
+
+/// The OID of the first collation of a language.
+const FIRST_LANGUAGE: u32 = 12_342;
+/// The end of the name of a language's collation, after its locale.
+pub const ICU_SUFFIX: &str = "-x-icu";
+
+/// The names of the collations of languages, in the order of their OIDs. Descriptors store those,
+/// so the list of locales may only grow at its end.
+static LANGUAGES: LazyLock<Vec<String>> = LazyLock::new(|| {
+    let locales = include_str!("icu_locales.txt").split_whitespace();
+    locales.map(|locale| format!("{locale}{ICU_SUFFIX}")).collect()
+});
 
 /// The locale of a database that names none: Unicode strings that compare by bytes.
 pub const DEFAULT_LOCALE: &str = "C.UTF-8";
@@ -29,14 +45,36 @@ impl Locale {
     }
 }
 
+/// Lists the name and OID of every collation.
+pub fn all() -> impl Iterator<Item = (&'static str, u32)> {
+    BYTE_ORDERS.into_iter().chain(LANGUAGES.iter().map(String::as_str).zip(FIRST_LANGUAGE..))
+}
+
+/// Whether a collation is that of a language.
+pub fn is_language(oid: u32) -> bool {
+    oid >= FIRST_LANGUAGE
+}
+
+/// Whether a value of this type has a collation. An untyped literal has, since it may be text.
+pub fn is_collatable(ty: SqlType) -> bool {
+    ty == SqlType::Unknown || ty.element().is_string() && ty.element() != SqlType::QChar
+}
+
+/// Returns the error for COLLATE on a type that has no collation.
+pub fn not_collatable_error(ty: SqlType, name: &ast::ObjectName) -> SqlError {
+    let message = format!("collations are not supported by type {ty}");
+    SqlError::new(SqlState::DATATYPE_MISMATCH, message).with_position(name.pos().0)
+}
+
 /// Resolves a collation to its OID.
 pub fn find(name: &ast::ObjectName) -> Result<u32> {
     let written = name.last().as_str();
     let is_built_in = name.parts.iter().rev().nth(1).is_none_or(|it| it.value == PG_CATALOG);
-    let found = COLLATIONS.iter().find(|(it, _)| is_built_in && it.eq_ignore_ascii_case(written));
-    found.map(|(_, oid)| *oid).ok_or_else(|| {
+    let found = BYTE_ORDERS.into_iter().find(|(it, _)| it.eq_ignore_ascii_case(written));
+    let found = found.or_else(|| all().find(|(it, _)| *it == written));
+    found.filter(|_| is_built_in).map(|(_, oid)| oid).ok_or_else(|| {
         SqlError::unsupported(format!("collation \"{written}\""))
-            .with_hint("Text is compared by its bytes, as under COLLATE \"C\".")
+            .with_hint("pg_collation lists the collations, such as \"C\" and \"de-DE-x-icu\".")
             .with_position(name.pos().0)
     })
 }
@@ -45,20 +83,32 @@ pub fn find(name: &ast::ObjectName) -> Result<u32> {
 pub fn of_column(name: Option<&ast::ObjectName>, ty: SqlType) -> Result<Option<u32>> {
     let Some(name) = name else { return Ok(None) };
     let oid = find(name)?;
-    let element = if let SqlType::Array(element) = ty { *element } else { ty };
-    if !element.is_string() {
-        let message = format!("collations are not supported by type {ty}");
-        return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message).with_position(name.pos().0));
+    if !ty.element().is_string() || is_language(oid) && !is_collatable(ty) {
+        return Err(not_collatable_error(ty, name));
     }
     Ok(Some(oid).filter(|oid| *oid != DEFAULT_COLLATION))
 }
 
 /// Returns the name of a collation.
 pub fn name(oid: u32) -> Option<&'static str> {
-    COLLATIONS.iter().find(|(_, it)| *it == oid).map(|(name, _)| *name)
+    match oid.checked_sub(FIRST_LANGUAGE) {
+        Some(at) => LANGUAGES.get(at as usize).map(String::as_str),
+        None => BYTE_ORDERS.iter().find(|(_, it)| *it == oid).map(|(name, _)| *name),
+    }
 }
 
 /// Returns the OID that the catalog shows for a value of type `ty` with a column's `collation`.
 pub fn shown_oid(collation: Option<u32>, ty: SqlType) -> u32 {
     collation.unwrap_or(if ty.is_string() { DEFAULT_COLLATION } else { 0 })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_oids_keep_their_languages() {
+        let names = [12_342, 13_147].map(name);
+        assert_eq!(names, [Some("und-x-icu"), Some("zu-ZA-x-icu")]);
+    }
 }

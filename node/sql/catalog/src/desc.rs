@@ -103,7 +103,8 @@ pub struct ColumnDesc {
     pub missing: Option<Bytes>,
     /// The schema change state.
     pub state: ColumnState,
-    /// The OID of its collation, unless that is the default.
+    /// The OID of its collation, unless that is the default. Those of languages are written from
+    /// `Version::V0_2` on.
     pub collation: Option<u32>,
 }
 

@@ -3,6 +3,7 @@
 use crdb_value::SqlType;
 
 use super::TableDesc;
+use super::collation::is_language;
 use super::encoding::is_container_type;
 
 impl TableDesc {
@@ -18,6 +19,8 @@ impl TableDesc {
             Some("columns of this type")
         } else if self.columns.iter().any(|it| it.spec.has_interval_fields()) {
             Some("interval columns with fields")
+        } else if self.columns.iter().any(|it| it.collation.is_some_and(is_language)) {
+            Some("columns with the collation of a language")
         } else if keys.any(|ty| is_container_type(ty) || ty.is_new_in_0_2()) {
             Some("keys of this type")
         } else {

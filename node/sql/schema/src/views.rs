@@ -3,12 +3,13 @@
 use crdb_settings::Version;
 use crdb_sql_catalog::acl::{CREATE, ObjectKind};
 use crdb_sql_catalog::{
-    Access, CatalogData, ColumnDesc, ResolvedTable, Rights, TableDesc, TableName,
+    Access, CatalogData, ColumnDesc, ResolvedTable, Rights, TableDesc, TableName, collation,
     duplicate_relation, undefined_table,
 };
 use crdb_sql_plan::analyze::{display_name, new_name, new_view, table_name};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::{self, ViewAction, ViewStatement};
+use crdb_value::system_names::DEFAULT_COLLATION;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::SchemaChanger;
@@ -59,6 +60,14 @@ fn check_replacement(old: &[ColumnDesc], new: &[ColumnDesc]) -> Result<()> {
             let (name, old, new) = (&old.name, old.spec.format_name(), new.spec.format_name());
             return Err(invalid(format!(
                 "cannot change data type of view column \"{name}\" from {old} to {new}"
+            )));
+        }
+        let collations = [old, new].map(|it| it.collation.unwrap_or(DEFAULT_COLLATION));
+        if old.collation != new.collation && collations.into_iter().any(collation::is_language) {
+            let [from, to] = collations.map(|it| collation::name(it).unwrap_or_default());
+            return Err(invalid(format!(
+                "cannot change collation of view column \"{}\" from \"{from}\" to \"{to}\"",
+                old.name
             )));
         }
     }

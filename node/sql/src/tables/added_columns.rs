@@ -4,6 +4,7 @@
 use std::sync::OnceLock;
 
 use crdb_settings::Dialect;
+use crdb_sql_catalog::collation::ICU_SUFFIX;
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::system_names::PG_CATALOG;
 use crdb_value::{Datum, Row, SqlType as S};
@@ -151,7 +152,11 @@ fn nulls(_: &SessionInfo, _: &[Datum]) -> Row {
 }
 
 fn collation(_: &SessionInfo, row: &[Datum]) -> Row {
-    let (provider, locale) = match row.get(1).and_then(|it| it.as_str()) {
+    let name = row.get(1).and_then(|it| it.as_str());
+    if let Some(locale) = name.and_then(|it| it.strip_suffix(ICU_SUFFIX)) {
+        return vec![text("i"), Datum::Bool(true), Datum::Null, Datum::Null, text(locale)];
+    }
+    let (provider, locale) = match name {
         Some("default") => ("d", Datum::Null),
         Some("POSIX") => ("c", text("POSIX")),
         _ => ("c", text("C")),

@@ -1,6 +1,6 @@
 //! The `pg_catalog` tables about databases, tables, indexes and settings.
 
-use crdb_sql_catalog::collation::{COLLATIONS, DEFAULT_LOCALE};
+use crdb_sql_catalog::collation::{self, DEFAULT_LOCALE};
 use crdb_value::system_names::{PG_CATALOG, PG_CATALOG_OID, ROOT_OID};
 use crdb_value::{Datum, Row, SqlType as S};
 
@@ -298,7 +298,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
         |_| {
             let row =
                 |(name, id)| vec![oid(id), text(name), oid(PG_CATALOG_OID), oid(ROOT_OID), int(-1)];
-            Ok(COLLATIONS.map(row).into())
+            Ok(collation::all().map(row).collect())
         },
     ),
 ];

@@ -114,6 +114,8 @@ states! {
     CANNOT_COERCE = "42846", "No cast between the types.";
     GROUPING_ERROR = "42803", "A column is neither grouped nor aggregated.";
     WINDOWING_ERROR = "42P20", "A window function is misplaced.";
+    COLLATION_MISMATCH = "42P21", "Two collations conflict.";
+    INDETERMINATE_COLLATION = "42P22", "The collation of an expression cannot be derived.";
     INVALID_RECURSION = "42P19", "A recursive query references itself in an invalid place.";
     INVALID_GRANT_OPERATION = "0LP01", "The privilege or role cannot be granted like this.";
     RESERVED_NAME = "42939", "A name is reserved.";

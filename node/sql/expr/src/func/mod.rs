@@ -10,6 +10,7 @@ mod bit_string;
 mod builtin;
 mod catalog;
 mod checks;
+pub mod collate;
 mod crypto;
 mod dump;
 mod encodings;

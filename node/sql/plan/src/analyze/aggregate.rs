@@ -1,5 +1,6 @@
 //! Analysis of the calls of aggregates, also with WITHIN GROUP.
 
+use crdb_sql_catalog::collation::is_language;
 use crdb_sql_expr::func::agg::{self, AggKind, Hypothetical};
 use crdb_sql_expr::func::syntax::SORTS_BEFORE;
 use crdb_sql_expr::{Binding, FuncRef, KeyOrder};
@@ -9,6 +10,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::undefined;
+use super::collate::{Operands, SortKeys, key_first, keys_to_values, ordered};
 use super::raw::{Aggregate, Raw, Typed, Unplanned, must_run_once, needs_apply};
 use super::scope::{Clause, Scope};
 use super::types::{check_ordered, common_type};
@@ -30,7 +32,13 @@ impl Analyzer<'_> {
         self.in_aggregate = true;
         let result = self.aggregate_inner(scope, call, name, clause);
         self.in_aggregate = false;
-        let mut result = result?;
+        let (result, keys) = result?;
+        let result = self.assign_to_query(result, name, clause)?;
+        Ok(keys_to_values(keys, result))
+    }
+
+    /// Returns the value of an aggregate, which is a column if it belongs to an outer query.
+    fn assign_to_query(&mut self, mut result: Typed, name: &str, clause: Clause) -> Result<Typed> {
         // An aggregate belongs to the innermost query whose columns it reads.
         let level = innermost_level(&result.expr);
         let owner = self.outer_queries.len().saturating_sub(level);
@@ -49,13 +57,14 @@ impl Analyzer<'_> {
         Ok(result)
     }
 
+    /// Analyzes a call. If it returns a sort key in place of the value, also returns its kind.
     fn aggregate_inner(
         &mut self,
         scope: &mut Scope,
         call: &ast::FunctionCall,
         name: &str,
         clause: Clause,
-    ) -> Result<Typed> {
+    ) -> Result<(Typed, Option<SortKeys>)> {
         let filter = match &call.filter {
             Some(filter) => Some(self.condition(scope, filter, clause, "FILTER")?),
             None => None,
@@ -65,11 +74,11 @@ impl Analyzer<'_> {
                 return Err(undefined(name, &[]));
             }
             let count = Aggregate::new(AggKind::CountRows, SqlType::Int8, SqlType::Int8);
-            return Ok(aggregate_call(count, Vec::new(), filter));
+            return Ok((aggregate_call(count, Vec::new(), filter), None));
         };
         let args = self.exprs(scope, args, clause)?;
         if name == "grouping" {
-            return grouping_call(call, args);
+            return grouping_call(call, args).map(|it| (it, None));
         }
         if call.is_variadic || !call.names.is_empty() {
             return Err(SqlError::unsupported("a named or VARIADIC argument of an aggregate"));
@@ -77,10 +86,18 @@ impl Analyzer<'_> {
         let keys = call.order_by.iter().chain(&call.within_group);
         let keys = keys.map(|key| Ok((key, self.expr(scope, &key.expr, clause)?)));
         let keys: Vec<Key<'_>> = keys.collect::<Result<_>>()?;
-        let (aggregate, mut args) = match call.within_group.is_empty() {
+        // The keys of ORDER BY are no operands, but those of WITHIN GROUP are.
+        let sorted = keys.iter().skip(call.order_by.len()).map(|it| &it.1);
+        self.operands = Operands::of(args.iter().chain(sorted));
+        let (mut aggregate, mut args) = match call.within_group.is_empty() {
             true => self.plain_aggregate(call, name, args, keys),
             false => self.ordered_set(call, name, args, keys),
         }?;
+        let keys = self.extremum_keys(aggregate.kind, self.operands, aggregate.result)?;
+        if let Some(keys) = keys {
+            (aggregate.arg_type, aggregate.result) = (keys.key_type(), keys.key_type());
+            key_first(keys, &mut args);
+        }
         // Correlated subqueries run before the aggregation, so they need the filter as a guard.
         if let Some(filter) = filter.as_ref().filter(|it| !must_run_once(it)) {
             for arg in args.iter_mut().filter(|it| needs_apply(it)) {
@@ -89,7 +106,7 @@ impl Analyzer<'_> {
                 *arg = Raw::Case { branches, otherwise: Box::new(Raw::Const(Datum::Null)) };
             }
         }
-        Ok(aggregate_call(aggregate, args, filter))
+        Ok((aggregate_call(aggregate, args, filter), keys))
     }
 
     /// Resolves an overload. Returns it with its coerced arguments.
@@ -104,7 +121,8 @@ impl Analyzer<'_> {
             self.gate(name)?;
         }
         let coerced = |(arg, ty): (Typed, &SqlType)| {
-            Ok(Typed::new(self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment)?, *ty))
+            let (spec, collation) = (TypeSpec::plain(*ty), arg.collation);
+            Ok(Typed { expr: self.coerce(arg, spec, CastContext::Assignment)?, spec, collation })
         };
         let args = args.into_iter().zip(&resolved.args).map(coerced).collect::<Result<_>>()?;
         Ok((Aggregate::new(resolved.kind, resolved.value_type(), resolved.result), args))
@@ -138,18 +156,19 @@ impl Analyzer<'_> {
                 .with_position(key.expr.pos().0));
             }
             aggregate.order.push(self.key_order(key, typed.ty())?);
-            operands.push(typed.expr);
+            operands.push(ordered(self.order_keys(typed.collation, typed.ty())?, typed.expr));
         }
         for arg in args.into_iter().filter(|_| call.distinct) {
             check_ordered(arg.ty(), "equality")?;
+            self.check_key(arg.collation)?;
             // PostgreSQL finds the distinct rows by sorting, and programs rely on that order.
             if aggregate.kind.shows_order()
-                && self.semantics().is_postgres()
+                && (self.semantics().is_postgres() || arg.collation.oid().is_some_and(is_language))
                 && !must_run_once(&arg.expr)
             {
                 let semantics = self.semantics().for_order_of(arg.ty());
                 aggregate.order.push(KeyOrder { descending: false, nulls_first: false, semantics });
-                operands.push(arg.expr);
+                operands.push(ordered(self.sort_keys(arg.collation, arg.ty())?, arg.expr));
             }
         }
         Ok((aggregate, operands))
@@ -183,10 +202,9 @@ impl Analyzer<'_> {
                 let (mut aggregate, args) =
                     self.resolve_aggregate(name, [vec![value.clone()], direct].concat())?;
                 aggregate.order.push(self.key_order(key, aggregate.arg_type)?);
-                return Ok((
-                    aggregate,
-                    args.iter().chain(args.first()).map(|it| it.expr.clone()).collect(),
-                ));
+                let keys = self.order_keys(value.collation, aggregate.arg_type)?;
+                let key = args.first().map(|it| ordered(keys, it.expr.clone()));
+                return Ok((aggregate, args.into_iter().map(|it| it.expr).chain(key).collect()));
             }
             _ if agg::is_aggregate(name) && !agg::is_ordered_set(name) => {
                 agg::resolve(name, &types, self.dialect)?;
@@ -217,8 +235,10 @@ impl Analyzer<'_> {
         for (given, (key, value)) in direct.into_iter().zip(keys) {
             let ty = common_type("WITHIN GROUP", &[value.ty(), given.ty()], self.semantics())?;
             let KeyOrder { descending, nulls_first, semantics } = self.key_order(key, ty)?;
+            let keys = self.order_keys(Operands::of([&value, &given]).input(ty), ty)?;
             let (value, given) =
                 (self.coerce_implicit(value, ty)?, self.coerce_implicit(given, ty)?);
+            let (value, given) = (ordered(keys, value), ordered(keys, given));
             let flags = [descending, nulls_first].map(|it| Raw::Const(Datum::Bool(it)));
             let function = FuncRef::bound(&SORTS_BEFORE, Binding { semantics, ..Binding::NONE });
             tests.push(Raw::Call(

@@ -13,6 +13,7 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
+use super::collate::Operands;
 use super::raw::{Raw, SharedOperands, Typed, Unplanned, has_aggregate, has_srf};
 use super::scope::{Clause, Scope};
 use super::types::{check_ordered, common_type};
@@ -94,10 +95,7 @@ impl Analyzer<'_> {
                     let now = self.call_function(name, Vec::new())?;
                     let spec =
                         TypeSpec::with_fraction(now.ty(), i32::try_from(*digits).unwrap_or(6));
-                    return Ok(Typed {
-                        expr: self.coerce(now, spec, CastContext::Explicit)?,
-                        spec,
-                    });
+                    return Ok(Typed::of(self.coerce(now, spec, CastContext::Explicit)?, spec));
                 }
             }
             "enum_first" | "enum_last" | "enum_range" => return self.enum_function(name, args),
@@ -176,6 +174,7 @@ impl Analyzer<'_> {
         }
         self.volatile |= entry.volatile;
         self.effects += usize::from(entry.has_effects);
+        let collations = Operands::of(&args);
         let (mut args, mut operands) = (Vec::from_iter(args.into_iter().map(Some)), Vec::new());
         for (source, ty) in &resolved.args {
             let arg = match *source {
@@ -203,12 +202,13 @@ impl Analyzer<'_> {
         } else {
             Raw::Call(FuncRef::bound(entry, binding), operands)
         };
+        let call = self.collated_call((entry.name, call), collations, &resolved.args)?;
         let expr = if entry.returns_set {
             Raw::Unplanned(Unplanned::Set(SrfKind::Unnest), vec![call])
         } else {
             call
         };
-        Ok(Typed { expr, spec })
+        Ok(Typed::of(expr, spec))
     }
 
     /// Resolves `crdb_internal.execute(statement, parameter, ...)`.
@@ -261,7 +261,7 @@ impl Analyzer<'_> {
         let ty = common_type("COALESCE", &types, self.semantics())?;
         let spec = self.common_spec(ty, &Vec::from_iter(args.iter().map(|it| it.spec)));
         let args = args.into_iter().map(|a| self.coerce_implicit(a, ty)).collect::<Result<_>>()?;
-        Ok(Typed { expr: Raw::Coalesce(args), spec })
+        Ok(Typed::of(Raw::Coalesce(args), spec))
     }
 
     fn nullif(&mut self, args: Vec<Typed>) -> Result<Typed> {

@@ -12,6 +12,7 @@ use crdb_sqlfront::ast;
 use crdb_value::Result;
 
 use super::Analyzer;
+use super::collate::ordered;
 use super::join::check_aliases;
 use super::raw::{Raw, lower};
 use super::row_security::PolicyUse;
@@ -91,8 +92,8 @@ impl Analyzer<'_> {
         for key in order_by {
             let typed = self.expr(&mut rows.scope, &key.expr, Clause::Plain("ORDER BY"))?;
             let order = self.key_order(key, typed.ty())?;
-            rows.keys
-                .push(SortKey { expr: self.lower_uncorrelated(typed.expr, "ORDER BY")?, order });
+            let key = ordered(self.order_keys(typed.collation, typed.ty())?, typed.expr);
+            rows.keys.push(SortKey { expr: self.lower_uncorrelated(key, "ORDER BY")?, order });
         }
         rows.limit = self.limit(limit, None)?;
         Ok(())

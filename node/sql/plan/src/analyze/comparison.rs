@@ -7,6 +7,7 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
+use super::collate::{Operands, SortKeys, ordered};
 use super::raw::{Raw, SharedOperands, Typed, boolean};
 use super::scope::{Clause, Scope};
 
@@ -46,8 +47,10 @@ impl Analyzer<'_> {
                     .with_position(pos.0));
             }
         }
+        let operands = Operands::of([&l, &r]);
         let (l, r) = (self.coerce_to_char(l, rt)?, self.coerce_to_char(r, lt)?);
         let ty = self.comparison_type(lt, rt).ok_or_else(|| no_operator(name, lt, rt, pos))?;
+        self.determinate(operands.input(ty), "string comparison")?;
         let left = self.coerce(l, TypeSpec::plain(ty), CastContext::Assignment);
         let right = self.coerce(r, TypeSpec::plain(ty), CastContext::Assignment);
         match (left, right) {
@@ -67,8 +70,14 @@ impl Analyzer<'_> {
     }
 
     pub(super) fn compare(&mut self, op: CmpOp, l: Typed, r: Typed, pos: ast::Pos) -> Result<Raw> {
-        let ty = self.comparison_type(l.ty(), r.ty()).filter(|_| self.semantics().is_postgres());
+        let ty = self.comparison_type(l.ty(), r.ty());
+        let keys = ty
+            .map(|ty| self.comparison_keys(op, Operands::of([&l, &r]), ty))
+            .transpose()?
+            .flatten();
         let (l, r) = self.coerce_for_comparison(l, r, op.as_str(), pos)?;
+        let (l, r) = (ordered(keys, l), ordered(keys, r));
+        let ty = keys.map(SortKeys::key_type).or(ty).filter(|_| self.semantics().is_postgres());
         Ok(match ty.and_then(|ty| BinaryFn::postgres_order(op, ty)) {
             Some(op) => Raw::Binary(op, Box::new(l), Box::new(r)),
             None => Raw::Compare(op, Box::new(l), Box::new(r)),
@@ -261,6 +270,8 @@ impl Analyzer<'_> {
             ty = op::comparison_type(ty, item.ty())
                 .ok_or_else(|| no_operator("=", value.ty(), item.ty(), pos))?;
         }
+        let operands = Operands::of(items.iter().chain([&value]));
+        self.determinate(operands.input(ty), "string comparison")?;
         let others = value.ty();
         let value = match !self.keeps_padding && items.iter().all(|it| it.ty() == SqlType::Bpchar) {
             true => self.coerce_to_char(value, SqlType::Bpchar)?,

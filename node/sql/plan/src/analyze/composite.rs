@@ -10,8 +10,10 @@ use crdb_sqlfront::ast::{self, ALL_FIELDS};
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
+use super::collate::Operands;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Scope, qualifier_matches};
+use crate::physical::Derivation;
 
 pub(super) fn integer(value: i64) -> Typed {
     Typed::new(Raw::Const(Datum::Int(value)), SqlType::Int4)
@@ -82,6 +84,8 @@ impl Analyzer<'_> {
 
     pub(super) fn record(&mut self, members: Vec<(String, Typed)>) -> Result<Typed> {
         let (mut fields, mut values) = (Vec::new(), Vec::new());
+        let collation = Operands::of(members.iter().map(|it| &it.1)).input(SqlType::Record);
+        let collations = Vec::from_iter(members.iter().map(|it| it.1.collation.of_output()));
         for (name, mut value) in members {
             if value.ty() == SqlType::Unknown {
                 value = Typed::new(self.coerce_implicit(value, SqlType::Text)?, SqlType::Text);
@@ -90,7 +94,11 @@ impl Analyzer<'_> {
             values.push(value.expr);
         }
         let fields = Fields::from(fields);
-        Ok(Typed { spec: self.record_type(&fields), expr: Raw::Record(fields, values) })
+        let spec = self.record_type(&fields);
+        if collations.iter().any(|it| *it != Derivation::Default) {
+            self.field_collations.insert(spec.typmod, collations);
+        }
+        Ok(Typed { spec, expr: Raw::Record(fields, values), collation })
     }
 
     /// Returns the type of the records that have these fields.
@@ -114,6 +122,11 @@ impl Analyzer<'_> {
         let fields = fields.ok_or_else(|| {
             SqlError::unsupported("field access on a record from a function, CASE or UNION")
         })?;
+        let known = self.field_collations.get(&record.spec.typmod);
+        let collation = |at: usize, ty: SqlType| match known.and_then(|it| it.get(at)) {
+            Some(own) => *own,
+            None => Operands::NONE.and(ty, record.collation).input(ty),
+        };
         let values = match record.expr {
             Raw::Record(_, values) => values,
             whole => (1..)
@@ -125,7 +138,10 @@ impl Analyzer<'_> {
             .iter()
             .cloned()
             .zip(values)
-            .map(|((name, spec), expr)| (name, Typed { expr, spec }))
+            .enumerate()
+            .map(|(at, ((name, spec), expr))| {
+                (name, Typed { expr, spec, collation: collation(at, spec.ty) })
+            })
             .collect())
     }
 

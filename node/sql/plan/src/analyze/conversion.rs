@@ -16,6 +16,7 @@ use crdb_value::datetime::{DateOrder, parse_zone};
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
+use super::collate::{has_sort_key, stored_order_error};
 use super::column::default_mismatch_error;
 use super::context::AnalysisContext;
 use super::enums::with_qualified_types;
@@ -149,6 +150,9 @@ impl Analyzer<'_> {
         if typed.expr.has(|part| matches!(part, Unplanned::Subquery(_))) {
             let message = "cannot use subquery in column generation expression";
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+        }
+        if has_sort_key(&typed.expr) {
+            return Err(stored_order_error("generated columns"));
         }
         let found = typed.ty();
         let value = self

@@ -16,6 +16,7 @@ use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, Typ
 
 use super::Analyzer;
 use super::bindings::{Bindings, Numberer, record_pos, wildcard_pos};
+use super::collate::stored_collation;
 use super::context::AnalysisContext;
 use super::output_name::output_name;
 use super::scope::{Clause, Place, Scope, table_scope};
@@ -157,11 +158,9 @@ fn view_columns(
             let message = format!("column \"{name}\" has pseudo-type {}", column.ty);
             return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
         }
-        columns.push(ColumnDesc::new(
-            id,
-            name.clone(),
-            TypeSpec { ty: column.ty, typmod: column.typmod },
-        ));
+        let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
+        let collation = stored_collation(info, name, column)?;
+        columns.push(ColumnDesc { collation, ..ColumnDesc::new(id, name.clone(), spec) });
     }
     Ok(columns)
 }

@@ -1,8 +1,8 @@
 //! Analysis of scalar expressions: name resolution, typing and constant folding.
 
 use crdb_sql_catalog::dialect_mark;
-use crdb_sql_expr::func::integer_type;
 use crdb_sql_expr::func::syntax::{ILIKE, LIKE, SIMILAR};
+use crdb_sql_expr::func::{collate, integer_type};
 use crdb_sql_expr::{Binding, CmpOp, FuncRef, srf_not_allowed};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
@@ -12,6 +12,7 @@ use crdb_value::{
 };
 
 use super::Analyzer;
+use super::collate::Operands;
 use super::comparison::no_operator;
 use super::raw::{Raw, SharedOperands, Typed, boolean, has_srf, lower};
 use super::scope::{Clause, Scope};
@@ -39,7 +40,9 @@ impl Analyzer<'_> {
         clause: Clause,
     ) -> Result<Typed> {
         self.count_terms(1)?;
-        let typed = crdb_value::stack::maybe_grow(|| self.expr_inner(scope, e, clause))?;
+        let typed = crdb_value::stack::maybe_grow(|| {
+            self.deriving(e, |this| this.expr_inner(scope, e, clause))
+        })?;
         Ok(self.fold(typed))
     }
 
@@ -58,7 +61,7 @@ impl Analyzer<'_> {
         }
         let e = lower(typed.expr.clone()).ok();
         match e.and_then(|e| folded(&e, self.info.env, &mut self.folded_bytes)) {
-            Some(value) => Typed { expr: Raw::Const(value), spec: typed.spec },
+            Some(value) => Typed { expr: Raw::Const(value), ..typed },
             None => typed,
         }
     }
@@ -100,8 +103,7 @@ impl Analyzer<'_> {
             }
             ast::Expr::Cast { expr, ty, .. } => self.cast(scope, expr, ty, clause),
             ast::Expr::Collate { expr, collation, .. } => {
-                crdb_sql_catalog::collation::find(collation)?;
-                self.expr(scope, expr, clause)
+                self.collate(scope, expr, collation, clause)
             }
             ast::Expr::AtTimeZone { expr, zone, .. } => {
                 self.at_time_zone(scope, expr, zone, clause)
@@ -201,7 +203,7 @@ impl Analyzer<'_> {
             let typmod = interval::typmod(fields, None).unwrap_or(-1);
             let spec =
                 self.common_spec(SqlType::Interval, &[TypeSpec { ty: SqlType::Interval, typmod }]);
-            return Ok(Typed { expr: Raw::Const(Datum::Interval(interval?)), spec });
+            return Ok(Typed::of(Raw::Const(Datum::Interval(interval?)), spec));
         }
         let spec = self.cast_type(ty)?;
         let is_string =
@@ -217,7 +219,7 @@ impl Analyzer<'_> {
             }
             _ => self.expr(scope, e, clause)?,
         };
-        Ok(Typed { expr: self.coerce(typed, spec, CastContext::Explicit)?, spec })
+        Ok(Typed::of(self.coerce(typed, spec, CastContext::Explicit)?, spec))
     }
 
     pub(super) fn exprs(
@@ -373,6 +375,8 @@ impl Analyzer<'_> {
             return self.operator(&op, text, pattern, e.pos());
         }
         let mut args = vec![text, pattern];
+        let operands = Operands::of(&args);
+        self.checked(operands.input(SqlType::Text))?;
         args.push(match escape {
             Some(escape) => self.expr(scope, escape, clause)?,
             None => Typed::new(Raw::Const(Datum::text("\\")), SqlType::Text),
@@ -382,13 +386,19 @@ impl Analyzer<'_> {
                 return Err(no_operator("~~", arg.ty(), SqlType::Text, e.pos()));
             }
         }
-        let args = args
+        let mut args: Vec<Raw> = args
             .into_iter()
             .map(|a| self.coerce_implicit(a, SqlType::Text))
             .collect::<Result<_>>()?;
         let entry = match kind {
             ast::LikeKind::Like => &LIKE,
-            ast::LikeKind::ILike => &ILIKE,
+            ast::LikeKind::ILike => match self.case_collation(operands, "ILIKE")? {
+                Some(oid) => {
+                    args.insert(1, Raw::Const(Datum::Oid(oid)));
+                    &collate::ILIKE
+                }
+                None => &ILIKE,
+            },
             ast::LikeKind::SimilarTo => &SIMILAR,
         };
         let binding = Binding { semantics: self.semantics(), ..Binding::NONE };
@@ -429,6 +439,7 @@ impl Analyzer<'_> {
         {
             return Err(srf_not_allowed("CASE").with_position(pos.0));
         }
+        self.operands = Operands::of(&results);
         let mut types: Vec<SqlType> = results.iter().map(Typed::ty).collect();
         // PostgreSQL looks at the type of ELSE first.
         types.rotate_right(self.has_postgres_overloads().into());
@@ -438,7 +449,7 @@ impl Analyzer<'_> {
             results.into_iter().map(|r| self.coerce_implicit(r, ty)).collect::<Result<Vec<_>>>()?;
         let otherwise = Box::new(results.pop().unwrap_or(Raw::Const(Datum::Null)));
         let branches = conditions.into_iter().zip(results).collect();
-        Ok(Typed { expr: shared.around(Raw::Case { branches, otherwise }), spec })
+        Ok(Typed::of(shared.around(Raw::Case { branches, otherwise }), spec))
     }
 }
 

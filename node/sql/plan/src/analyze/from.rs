@@ -10,6 +10,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::function_name;
+use super::collate::Operands;
 use super::index::apply_hint;
 use super::names::NamedRelation;
 use super::needs::virtual_needs;
@@ -237,8 +238,10 @@ impl Analyzer<'_> {
         let defined = (!defined.is_empty()).then(|| defined.into());
         let mut scope = Scope::default();
         let args = self.exprs(&mut scope, args, Clause::Plain("functions in FROM"))?;
+        let operands = Operands::of(&args);
         let mut call =
             self.resolve_call(&function.call, args, defined).map_err(|e| e.with_position(pos.0))?;
+        call.collation = self.result_collation(operands, call.ty())?.of_output();
         let table =
             function.alias.as_ref().map_or(function.call.name.last(), |it| &it.name).value.clone();
         let single = call.ty() != SqlType::Record;
@@ -253,15 +256,16 @@ impl Analyzer<'_> {
         let mut plan = self.plan_srfs(Node::default(), &mut [&mut call.expr])?;
         let fields = if single { vec![(column.to_owned(), call)] } else { self.fields(call)? };
         let (described, mut exprs): (Vec<_>, Vec<_>) =
-            fields.into_iter().map(|(name, it)| ((name, it.spec), it.expr)).unzip();
+            fields.into_iter().map(|(name, it)| ((name, it.spec, it.collation), it.expr)).unzip();
         plan = self.plan_subqueries(plan, &mut exprs)?;
         let plan = self.computed(plan, exprs)?;
-        scope.columns.extend(plan.columns.into_iter().zip(described).map(|(id, (name, spec))| {
-            ScopeColumn {
+        scope.columns.extend(plan.columns.into_iter().zip(described).map(
+            |(id, (name, spec, collation))| ScopeColumn {
+                collation,
                 is_function: single && !function.ordinality,
                 ..ScopeColumn::new(id, Some(table.clone()), name, spec)
-            }
-        }));
+            },
+        ));
         let (plan, mut scope) =
             self.with_ordinality((plan.node, scope), function.ordinality, function.alias.as_ref());
         if let Some(alias) = &function.alias {
@@ -297,7 +301,8 @@ impl Analyzer<'_> {
 fn relation_scope(relation: Relation, table: Option<String>) -> (Node, Scope) {
     let columns = relation.plan.columns.into_iter().zip(relation.columns).map(|(id, column)| {
         let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
-        ScopeColumn::new(id, table.clone(), column.name, spec)
+        let collation = column.collation.of_output();
+        ScopeColumn { collation, ..ScopeColumn::new(id, table.clone(), column.name, spec) }
     });
     (relation.plan.node, Scope::of(columns.collect()))
 }

@@ -18,6 +18,7 @@ use crdb_sqlfront::ast;
 use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
+use super::collate::{has_sort_key, stored_order_error};
 use super::context::AnalysisContext;
 use super::dialect::with_mark;
 use super::enums::with_qualified_types;
@@ -131,6 +132,9 @@ impl Analyzer<'_> {
         is_new: bool,
     ) -> Result<Typed> {
         let typed = self.stored_expression(table, e, place, is_new)?;
+        if has_sort_key(&typed.expr) {
+            return Err(stored_order_error(place).with_position(e.pos().0));
+        }
         if is_new && is_mutable(table, &typed.expr) {
             return Err(SqlError::new(
                 SqlState::INVALID_OBJECT_DEFINITION,

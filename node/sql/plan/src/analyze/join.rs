@@ -241,17 +241,18 @@ impl Analyzer<'_> {
             let [Some(l), Some(r)] = [at_l, at_r].map(|at| {
                 let column = scope.columns.get_mut(at)?;
                 (column.used, column.merged, column.hidden) = (true, true, true);
-                Some(Typed { expr: Raw::Column(column.id), spec: column.spec })
+                Some(column.value())
             }) else {
                 return Err(SqlError::internal("a USING column is not in scope"));
             };
             join.conditions.push(lower(self.compare(CmpOp::Eq, l.clone(), r.clone(), pos)?)?);
-            let Typed { expr, spec } = self.merged_value(join.kind, l, r)?;
+            let Typed { expr, spec, collation } = self.merged_value(join.kind, l, r)?;
             let id = if let Raw::Column(id) = expr { id } else { self.ids.add() };
             computed.extend(
                 (expr != Raw::Column(id)).then(|| lower(expr).map(|e| (id, e))).transpose()?,
             );
-            merged.push(ScopeColumn::new(id, None, name.clone(), spec));
+            merged
+                .push(ScopeColumn { collation, ..ScopeColumn::new(id, None, name.clone(), spec) });
         }
         merged.append(&mut scope.columns);
         Ok((Node::from(join).then(Op::Compute(computed)), Scope::of(merged)))
@@ -272,11 +273,16 @@ impl Analyzer<'_> {
             )?),
         };
         self.views.widened_columns += usize::from(spec.ty != left.ty());
+        let collation = match kind {
+            JoinKind::Full => self.checked(left.collation.merge(right.collation))?,
+            _ => right.collation,
+        };
         let right = self.coerce(right, spec, CastContext::Implicit)?;
         let left = self.coerce(left, spec, CastContext::Implicit)?;
         Ok(Typed {
             expr: if kind == JoinKind::Full { Raw::Coalesce(vec![left, right]) } else { right },
             spec,
+            collation,
         })
     }
 }

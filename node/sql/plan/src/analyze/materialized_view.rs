@@ -12,7 +12,7 @@ use super::create_view::new_view;
 use super::names::new_name;
 use super::scope::Relation;
 use super::table::new_table;
-use crate::physical::Column;
+use crate::physical::{Column, Derivation};
 
 /// Builds the descriptor of a materialized view, without its ids.
 pub fn new_materialized_view(
@@ -26,11 +26,11 @@ pub fn new_materialized_view(
     let database =
         database.ok_or_else(|| SqlError::unsupported("temporary materialized views"))?.database;
     let (columns, view) = new_view(info, catalog, create, (database, NewTable::OWN_ID))?;
-    let outputs =
-        Vec::from_iter(columns.iter().map(|it| Column {
-            typmod: it.spec.typmod,
-            ..Column::new(it.name.as_str(), it.spec.ty)
-        }));
+    let outputs = Vec::from_iter(columns.iter().map(|it| Column {
+        typmod: it.spec.typmod,
+        collation: Derivation::of_stored(it.collation),
+        ..Column::new(it.name.as_str(), it.spec.ty)
+    }));
     let table = ast::CreateTable::empty(create.name.clone(), ast::Persistence::default());
     let mut new = new_table(info, catalog, &table, &outputs)?;
     new.desc.elements.materialized = Some(Box::new(view));

@@ -11,6 +11,7 @@ mod array;
 mod bindings;
 mod call;
 mod change;
+mod collate;
 mod column;
 mod comment;
 mod comparison;
@@ -115,6 +116,7 @@ pub use table::{new_table, with_primary_key};
 pub use utility::{parameter_types, zone_field_type};
 
 use self::bindings::Bindings;
+use self::collate::Operands;
 use self::locked_items::LockedItems;
 use self::names::{NamedRelation, lookup_except};
 use self::raw::{Raw, Typed, lower};
@@ -124,7 +126,7 @@ use self::scope::{
 use self::types::{check_ordered, coerce};
 use self::view::{Expansion, view_write_error};
 use crate::logical::{ColumnId, ColumnIds, SharedQuery, Slot};
-use crate::physical::{Column, ParameterUse, PlanTables, StagedPart, StatementPlan};
+use crate::physical::{Column, Derivation, ParameterUse, PlanTables, StagedPart, StatementPlan};
 
 /// An analyzed statement.
 pub struct Analyzed {
@@ -170,6 +172,10 @@ pub(crate) struct Analyzer<'a> {
     staged: Option<Vec<StagedPart>>,
     /// The fields of the statement's record types, indexed by type modifier.
     records: Vec<Fields>,
+    /// The collations of the fields of those types in which one is not the default.
+    field_collations: BTreeMap<i32, Vec<Derivation>>,
+    /// The collations of the operands so far of the expression that is being analyzed.
+    operands: Operands,
     /// Whether the arguments of an aggregate are being analyzed.
     in_aggregate: bool,
     /// The number of subexpressions that were analyzed, and of those in windows.
@@ -239,6 +245,8 @@ impl<'a> Analyzer<'a> {
             is_top_level: false,
             staged: None,
             records: Vec::new(),
+            field_collations: BTreeMap::new(),
+            operands: Operands::NONE,
             in_aggregate: false,
             terms: 0,
             window_terms: 0,
@@ -435,7 +443,7 @@ impl<'a> Analyzer<'a> {
             {
                 bindings.add_row_column(reference, column);
             }
-            return Ok(Typed { expr: Raw::Column(column.id), spec: column.spec });
+            return Ok(column.value());
         }
         let depth = self.outer_queries.len();
         for index in (0..depth).rev() {
@@ -446,12 +454,12 @@ impl<'a> Analyzer<'a> {
             if let Some(bindings) = self.bindings.as_mut().filter(|_| index == 0) {
                 bindings.add_row_column(reference, column);
             }
-            let (id, spec) = (column.id, column.spec);
+            let (id, value) = (column.id, column.value());
             for frame in self.outer_queries.iter_mut().skip(index) {
                 frame.correlated = true;
             }
             self.check_stored_qualifier(scope, reference, index)?;
-            return Ok(Typed { expr: Raw::Outer { level: depth - index, column: id }, spec });
+            return Ok(Typed { expr: Raw::Outer { level: depth - index, column: id }, ..value });
         }
         Err(undefined_column(scope, reference))
     }

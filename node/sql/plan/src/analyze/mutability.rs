@@ -3,6 +3,7 @@
 
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_expr::Expr;
+use crdb_sql_expr::func::collate::SORT_KEY;
 use crdb_sql_expr::func::{Arg, Ret};
 use crdb_value::{Category, Datum, SqlType, stack};
 
@@ -15,6 +16,7 @@ pub(super) fn is_mutable<U>(table: &TableDesc, e: &Expr<U>) -> bool {
 fn is_mutable_operation<U>(table: &TableDesc, e: &Expr<U>) -> bool {
     let has_zone = |ty: SqlType| ty == SqlType::TimestampTz;
     match e {
+        Expr::Call(function, _) if std::ptr::eq(function.0, &SORT_KEY) => true,
         Expr::Call(function, args) if function.0.name == "array_to_string" => {
             args.first().is_some_and(|array| has_mutable_text(table, array))
         }

@@ -4,6 +4,7 @@
 //! release 0.1-10 first, by CockroachDB's rules.
 
 use crdb_sql_expr::FuncRef;
+use crdb_sql_expr::func::collate::LOWER;
 use crdb_sql_expr::func::operators::{self, ResolvedOperator};
 use crdb_sql_expr::func::overload::NoOverload;
 use crdb_sql_expr::func::syntax::{BIT_NOT, negation};
@@ -13,6 +14,7 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
+use super::collate::{Operands, in_case};
 use super::comparison::no_operator;
 use super::expr::comparison;
 use super::raw::{Raw, Typed, boolean};
@@ -121,6 +123,9 @@ impl Analyzer<'_> {
         if let Some(cmp) = comparison(op) {
             return self.compare(cmp, l, r, pos).map(boolean);
         }
+        if let Some(matched) = self.collated_pattern(op, [&l, &r], pos)? {
+            return Ok(matched);
+        }
         let (name, types) = (op.as_str(), [l.ty(), r.ty()]);
         if let Some(function) = op::array_concat(l.ty(), r.ty())
             .filter(|_| name == "||" && !self.has_postgres_overloads())
@@ -149,6 +154,31 @@ impl Analyzer<'_> {
         let found =
             found.ok_or_else(|| operator_error(NoOverload::Undefined, name, &types, pos))?;
         Ok(Typed::new(self.apply_binary(found.for_postgres(), l, r)?.expr, chosen.result))
+    }
+
+    /// Analyzes `~~*` or `!~~*` as a match of the lower cases, if a collation maps those. Checks
+    /// the collations of the other operators on patterns.
+    fn collated_pattern(
+        &mut self,
+        op: &BinaryOp,
+        operands: [&Typed; 2],
+        pos: ast::Pos,
+    ) -> Result<Option<Typed>> {
+        let is_text = |it: &&Typed| it.ty().is_string() || it.ty() == SqlType::Unknown;
+        if op::pattern_op(op.as_str()).is_none() || !operands.iter().all(is_text) {
+            return Ok(None);
+        }
+        let Some((exact, oid)) = self.pattern_collation(op.as_str(), Operands::of(operands))?
+        else {
+            return Ok(None);
+        };
+        let mut lowered = |it: Typed| -> Result<Typed> {
+            let text = self.coerce_implicit(it, SqlType::Text)?;
+            Ok(Typed::new(in_case(&LOWER, oid, text), SqlType::Text))
+        };
+        let [text, pattern] = operands.map(Typed::clone);
+        let (text, pattern) = (lowered(text.keeping_padding())?, lowered(pattern)?);
+        self.operator(&BinaryOp::Other(exact.to_owned()), text, pattern, pos).map(Some)
     }
 
     /// Resolves an operator of release 0.1-10, or its correction.

@@ -14,6 +14,7 @@ use crdb_sqlfront::ast;
 use crdb_value::{Datum, Result, SqlError, SqlState};
 
 use super::Analyzer;
+use super::collate::{SortKeys, ordered};
 use super::effects::defer_guarded_subqueries;
 use super::raw::{Raw, Unplanned, has_effects, has_srf, lower, lower_all};
 use crate::logical::{Node, Op, Subplan};
@@ -25,8 +26,8 @@ pub(super) struct SelectList {
     items: usize,
     pub(super) is_distinct: bool,
     pub(super) distinct_on: Vec<usize>,
-    /// The sort keys, each with its order.
-    pub(super) sort: Vec<(usize, KeyOrder)>,
+    /// The sort keys, each with its order and the keys of its collation.
+    pub(super) sort: Vec<(usize, KeyOrder, Option<SortKeys>)>,
 }
 
 impl SelectList {
@@ -87,7 +88,7 @@ impl Analyzer<'_> {
         if list.is_distinct {
             plan = plan.then(Op::Distinct((0..list.items).map(column).collect::<Result<_>>()?));
         }
-        let key = |(at, order)| Ok(SortKey { expr: column(at)?, order });
+        let key = |(at, order, keys)| Ok(SortKey { expr: ordered(keys, column(at)?), order });
         plan = plan.then(Op::Sort(list.sort.iter().copied().map(key).collect::<Result<_>>()?));
         if !list.distinct_on.is_empty() {
             plan = plan.then(Op::Distinct(

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashSet};
 use bytes::Bytes;
 use crdb_keys::layout;
 use crdb_settings::STRICT_PARTITION_PREFIX;
+use crdb_sql_catalog::collation::is_language;
 use crdb_sql_catalog::encoding::encode_key_datum;
 use crdb_sql_catalog::partition::{Partition, Partitioning, Tail, Tuple};
 use crdb_sql_catalog::{CatalogData, KeyColumn, TableDesc};
@@ -17,6 +18,7 @@ use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, Typ
 use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
 use super::Analyzer;
+use super::collate::stored_order_error;
 use super::context::AnalysisContext;
 use super::index::sync_primary_key_index;
 use super::names::key_column;
@@ -166,6 +168,10 @@ impl Builder<'_> {
             PartitionValues::List(tuples) => (false, tuples.as_slice()),
             PartitionValues::Range(bounds) => (true, bounds.as_slice()),
         };
+        let mut described = columns.iter().filter_map(|it| self.table.columns.get(it.column));
+        if is_range && described.any(|it| it.collation.is_some_and(is_language)) {
+            return Err(stored_order_error("range partitions"));
+        }
         let spans = parent.spans.saturating_mul(if is_range { 1 } else { values.len() });
         self.spans = self.spans.saturating_add(spans);
         let limits = self.info.limits;

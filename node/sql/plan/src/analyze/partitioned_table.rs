@@ -128,7 +128,7 @@ fn check_columns(inheritance: &Inheritance<'_>, table: &Arc<TableDesc>) -> Resul
             return Err(mismatch(differs("type")));
         }
         if own.collation != column.collation {
-            return Err(SqlError::new(SqlState("42P21"), differs("collation")));
+            return Err(SqlError::new(SqlState::COLLATION_MISMATCH, differs("collation")));
         }
         if own.nullable && !column.nullable {
             return Err(in_child("must be marked NOT NULL"));

@@ -7,6 +7,7 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
+use super::collate::{Operands, ordered};
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Relation, Scope};
 use super::types::{check_ordered, common_type, has_session_input};
@@ -181,7 +182,9 @@ impl Analyzer<'_> {
             } else {
                 common_type("VALUES", &types, self.semantics())?
             };
-            columns.push(Column::new(format!("column{}", i + 1), ty));
+            let operands = Operands::of(rows.iter().filter_map(|r| r.get(i)));
+            let collation = self.checked(operands.input(ty))?.of_output();
+            columns.push(Column { collation, ..Column::new(format!("column{}", i + 1), ty) });
         }
         let mut exprs = Vec::with_capacity(rows.len());
         for row in rows {
@@ -228,15 +231,19 @@ impl Analyzer<'_> {
                     .map_err(|e| e.with_position(pos.0))?,
             );
         }
-        if !all || kind != SetKind::Union {
-            types.iter().try_for_each(|ty| check_ordered(*ty, "equality"))?;
-        }
         let column = |((l, r), ty): ((&Column, &Column), &SqlType)| {
+            let operands = Operands::NONE.and(l.ty, l.collation).and(r.ty, r.collation);
+            let collation = self.checked(operands.input(*ty))?;
+            if !all || kind != SetKind::Union {
+                check_ordered(*ty, "equality")?;
+                self.check_key(collation)?;
+            }
             let specs = [l, r].map(|it| TypeSpec { ty: it.ty, typmod: it.typmod });
-            Column { typmod: self.common_spec(*ty, &specs).typmod, ..Column::new(&l.name, *ty) }
+            let (typmod, collation) = (self.common_spec(*ty, &specs).typmod, collation.of_output());
+            Ok(Column { typmod, collation, ..Column::new(&l.name, *ty) })
         };
-        let columns =
-            Vec::from_iter(left.columns.iter().zip(&right.columns).zip(&types).map(column));
+        let columns = left.columns.iter().zip(&right.columns).zip(&types).map(column);
+        let columns: Vec<Column> = columns.collect::<Result<_>>()?;
         // Values of `char(n)` that differ in their padding are equal.
         let is_ragged = |it: &Column| it.ty == SqlType::Bpchar && it.typmod < 0;
         let strips = self.has_postgres_overloads() && columns.iter().any(is_ragged);
@@ -325,7 +332,8 @@ impl Analyzer<'_> {
                 )
                 .with_position(key.expr.pos().0));
             };
-            keys.push(SortKey { expr: Expr::Column(*id), order: self.key_order(key, column.ty)? });
+            let expr = ordered(self.order_keys(column.collation, column.ty)?, Expr::Column(*id));
+            keys.push(SortKey { expr, order: self.key_order(key, column.ty)? });
         }
         relation.plan.node = relation.plan.node.then(Op::Sort(keys));
         Ok(relation)

@@ -15,7 +15,7 @@ use crdb_sql_expr::{AggCall, Expr, KeyOrder, SortKey, SrfKind, srf_not_allowed};
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use crate::logical::{ColumnId, Subplan};
-use crate::physical::{BlockingFn, Frame, SubqueryKind, Window, WindowFunction};
+use crate::physical::{BlockingFn, Derivation, Frame, SubqueryKind, Window, WindowFunction};
 
 pub(crate) type Raw = Expr<Unplanned>;
 
@@ -107,11 +107,16 @@ impl PartialEq for Subquery {
 pub(crate) struct Typed {
     pub(crate) expr: Raw,
     pub(crate) spec: TypeSpec,
+    pub(crate) collation: Derivation,
 }
 
 impl Typed {
     pub(crate) fn new(expr: Raw, ty: SqlType) -> Self {
-        Self { expr, spec: TypeSpec::plain(ty) }
+        Self::of(expr, TypeSpec::plain(ty))
+    }
+
+    pub(crate) fn of(expr: Raw, spec: TypeSpec) -> Self {
+        Self { expr, spec, collation: Derivation::Default }
     }
 
     pub(crate) fn ty(&self) -> SqlType {
@@ -120,7 +125,11 @@ impl Typed {
 
     /// Retypes a `char(n)` as text. A cast would strip the padding, which patterns must match.
     pub(super) fn keeping_padding(self) -> Self {
-        if self.ty() == SqlType::Bpchar { Self::new(self.expr, SqlType::Text) } else { self }
+        if self.ty() == SqlType::Bpchar {
+            Self { spec: TypeSpec::plain(SqlType::Text), ..self }
+        } else {
+            self
+        }
     }
 }
 
@@ -164,7 +173,7 @@ impl SharedOperands {
             return operand;
         }
         self.0.push(operand.expr);
-        Typed { expr: Raw::Bound(self.0.len() - 1), spec: operand.spec }
+        Typed { expr: Raw::Bound(self.0.len() - 1), ..operand }
     }
 
     /// Completes the expression that reads the operands.

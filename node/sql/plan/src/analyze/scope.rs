@@ -4,12 +4,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_sql_catalog::TableDesc;
+use crdb_sql_catalog::collation::is_collatable;
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, TypeSpec};
 
-use super::raw::{Raw, Subquery};
+use super::raw::{Raw, Subquery, Typed};
 use crate::logical::{ColumnId, Subplan};
-use crate::physical::Column;
+use crate::physical::{Column, Derivation};
 
 /// A column that expressions can reference.
 #[derive(Clone, Debug)]
@@ -22,6 +23,7 @@ pub(crate) struct ScopeColumn {
     pub(super) schema: Option<(String, String)>,
     pub(super) name: String,
     pub(super) spec: TypeSpec,
+    pub(super) collation: Derivation,
     /// Whether `*` omits the column.
     pub(super) hidden: bool,
     /// Whether only a qualified name finds it, as after USING has merged it into another column.
@@ -44,6 +46,7 @@ impl ScopeColumn {
             schema: None,
             name,
             spec,
+            collation: Derivation::Default,
             hidden: false,
             merged: false,
             optional: false,
@@ -51,6 +54,11 @@ impl ScopeColumn {
             origin: None,
             used: false,
         }
+    }
+
+    /// Returns a reference to the column.
+    pub(super) fn value(&self) -> Typed {
+        Typed { expr: Raw::Column(self.id), spec: self.spec, collation: self.collation }
     }
 }
 
@@ -242,6 +250,7 @@ fn scope_of(
             ScopeColumn::new(id, Some(table.name.clone()), column.name.clone(), column.spec);
         c.schema = Some((place.database.clone(), place.schema.clone()));
         c.hidden = column.hidden;
+        c.collation = Derivation::of_stored(column.collation.filter(|_| is_collatable(c.spec.ty)));
         c.origin = Some((Arc::clone(table), i));
         c
     });

@@ -15,7 +15,7 @@ use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn};
 use super::types::check_ordered;
 use super::window::define_windows;
 use crate::logical::{Node, Op};
-use crate::physical::Column;
+use crate::physical::{Column, Derivation};
 
 /// One column of the select list.
 struct OutputItem {
@@ -53,13 +53,14 @@ impl Analyzer<'_> {
         self.order_by(&mut scope, order_by, &columns, &mut list)?;
         if let ast::Distinct::On(exprs) = &select.distinct {
             for e in exprs {
-                let (at, ty) = match output_position(e, &columns)? {
-                    Some(at) => (at, columns.get(at).map_or(SqlType::Unknown, |it| it.ty)),
+                let (at, ty, collation) = match output_position(e, &columns)? {
+                    Some(at) => output_key(&columns, at),
                     None => {
-                        let Typed { expr, spec } = self.expr(&mut scope, e, SELECT)?;
-                        (list.position_of(expr), spec.ty)
+                        let Typed { expr, spec, collation } = self.expr(&mut scope, e, SELECT)?;
+                        (list.position_of(expr), spec.ty, collation)
                     }
                 };
+                self.check_key(collation)?;
                 check_ordered(ty, "equality").map_err(|error| error.with_position(e.pos().0))?;
                 list.distinct_on.push(at);
             }
@@ -160,7 +161,7 @@ impl Analyzer<'_> {
         let (mut items, mut positions) = (Vec::new(), Vec::new());
         for (at, column) in scope.columns.iter_mut().enumerate().filter(|(_, it)| wanted(it)) {
             column.used = true;
-            let typed = Typed { expr: Raw::Column(column.id), spec: column.spec };
+            let typed = column.value();
             items.push(OutputItem {
                 column: result_column(column.name.clone(), &typed, Some(column)),
                 typed,
@@ -274,7 +275,7 @@ impl Analyzer<'_> {
                     let item = item.ok_or_else(|| {
                         SqlError::internal("a GROUP BY item names no output column")
                     })?;
-                    Typed { expr: self.copy_of(&item.typed.expr)?, spec: item.typed.spec }
+                    Typed { expr: self.copy_of(&item.typed.expr)?, ..item.typed }
                 }
             };
             let reads_aggregate = |it: &Unplanned| {
@@ -292,6 +293,7 @@ impl Analyzer<'_> {
                 self.gate("a correlated subquery in GROUP BY")?;
             }
             check_ordered(typed.ty(), "equality").map_err(|it| it.with_position(e.pos().0))?;
+            self.check_key(typed.collation)?;
             groups.push(typed.expr);
         }
         Ok(groups)
@@ -305,19 +307,19 @@ impl Analyzer<'_> {
         list: &mut SelectList,
     ) -> Result<()> {
         for key in order_by {
-            let (at, ty) = match output_position(&key.expr, columns)? {
+            let (at, ty, collation) = match output_position(&key.expr, columns)? {
                 Some(at) => {
                     check_unambiguous(&key.expr, columns, &list.exprs, at)?;
-                    (at, columns.get(at).map_or(SqlType::Unknown, |it| it.ty))
+                    output_key(columns, at)
                 }
                 None if matches!(key.expr, ast::Expr::Literal(..)) => {
                     return Err(SqlError::syntax("non-integer constant in ORDER BY")
                         .with_position(key.expr.pos().0));
                 }
                 None => {
-                    let Typed { expr, spec } =
+                    let Typed { expr, spec, collation } =
                         self.expr(scope, &key.expr, Clause::WithAggregates("ORDER BY"))?;
-                    (list.position_of(expr), spec.ty)
+                    (list.position_of(expr), spec.ty, collation)
                 }
             };
             if list.is_distinct && at >= columns.len() {
@@ -327,14 +329,21 @@ impl Analyzer<'_> {
                 )
                 .with_position(key.expr.pos().0));
             }
-            list.sort.push((at, self.key_order(key, ty)?));
+            let keys =
+                self.order_keys(collation, ty).map_err(|it| it.with_position(key.expr.pos().0));
+            list.sort.push((at, self.key_order(key, ty)?, keys?));
         }
-        columns
-            .iter()
-            .filter(|_| list.is_distinct)
-            .try_for_each(|it| check_ordered(it.ty, "equality"))?;
+        columns.iter().filter(|_| list.is_distinct).try_for_each(|it| {
+            check_ordered(it.ty, "equality").and(self.check_key(it.collation))
+        })?;
         Ok(())
     }
+}
+
+/// Returns the position, the type and the collation of a key that is the output column `at`.
+fn output_key(columns: &[Column], at: usize) -> (usize, SqlType, Derivation) {
+    let column = columns.get(at);
+    (at, column.map_or(SqlType::Unknown, |it| it.ty), column.map_or_default(|it| it.collation))
 }
 
 /// Whether a name in GROUP BY, which has resolved to `found`, means the output column `at` instead.
@@ -371,7 +380,8 @@ fn make_item(scope: &Scope, typed: Typed, name: String) -> OutputItem {
 
 /// Describes a column of the result, which may be a column of FROM.
 fn result_column(name: String, typed: &Typed, source: Option<&ScopeColumn>) -> Column {
-    let mut column = Column { typmod: typed.spec.typmod, ..Column::new(name, typed.ty()) };
+    let (typmod, collation) = (typed.spec.typmod, typed.collation);
+    let mut column = Column { typmod, collation, ..Column::new(name, typed.ty()) };
     if let Some((table, at)) = source.and_then(|it| it.origin.as_ref()) {
         let number = table.columns.get(*at).map_or(0, |it| table.column_number(it.id));
         (column.table_oid, column.attribute) = (table.oid(), i16::try_from(number).unwrap_or(0));

@@ -11,6 +11,7 @@ use crdb_value::{Datum, Fields, Result, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::{function_name, needless_definitions_error, undefined};
+use super::collate::Operands;
 use super::composite::integer;
 use super::raw::{Raw, Typed, Unplanned};
 use super::types::common_type;
@@ -57,8 +58,11 @@ impl Analyzer<'_> {
             };
         }
         if let Some(columns) = columns(name, &args) {
-            let column = |(column, name, args): (&str, _, _)| {
-                Ok((column.to_owned(), self.call_named(name, args)?))
+            let column = |(column, name, args): (&str, _, Vec<Typed>)| {
+                let operands = Operands::of(&args);
+                let value = self.call_named(name, args)?;
+                let collation = self.result_collation(operands, value.ty())?;
+                Ok((column.to_owned(), Typed { collation, ..value }))
             };
             let fields = columns.into_iter().map(column).collect::<Result<_>>()?;
             return self.record(fields);

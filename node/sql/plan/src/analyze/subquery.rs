@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sql_expr::func::array::STACK_ROWS;
+use crdb_sql_expr::func::collate::LOWER;
 use crdb_sql_expr::func::syntax::{POSTGRES_ORDER, POSTGRES_ORDER_OF_ELEMENTS};
 use crdb_sql_expr::func::{BinaryFn, Builtin, op};
 use crdb_sql_expr::{Binding, CmpOp, Expr, FuncRef};
@@ -11,11 +12,12 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::array::array_call;
+use super::collate::{Operands, in_case, ordered};
 use super::expr::comparison;
 use super::raw::{Raw, Subquery, Typed, Unplanned, boolean};
 use super::scope::{Clause, OuterQuery, Relation, Scope};
 use crate::logical::{ColumnId, Node, Op, Subplan};
-use crate::physical::{Column, SubqueryKind};
+use crate::physical::{Column, Derivation, SubqueryKind};
 
 /// An analyzed subquery, with its references to outer queries.
 struct AnalyzedSubquery {
@@ -23,6 +25,13 @@ struct AnalyzedSubquery {
     correlated: bool,
     outer_columns: Vec<ColumnId>,
     has_effects: bool,
+}
+
+impl AnalyzedSubquery {
+    /// Returns the collation of the first column.
+    fn collation(&self) -> Derivation {
+        self.relation.columns.first().map_or_default(|it| it.collation.of_output())
+    }
 }
 
 /// Removes what cannot change whether a query has a row, and limits it to one.
@@ -129,14 +138,16 @@ impl Analyzer<'_> {
                 let ty = single_column(&nested, *pos)?;
                 let typmod = nested.relation.columns.first().map_or(-1, |it| it.typmod);
                 let spec = self.common_spec(ty, &[TypeSpec { ty, typmod }]);
-                Ok(Typed { expr: self.wrap(nested, SubqueryKind::Scalar, Vec::new()), spec })
+                let collation = nested.collation();
+                let expr = self.wrap(nested, SubqueryKind::Scalar, Vec::new());
+                Ok(Typed { expr, spec, collation })
             }
             ast::Expr::ArraySubquery(query, pos) => {
                 let nested = self.nested(scope, query, clause)?;
-                let elem = single_column(&nested, *pos)?;
+                let (elem, collation) = (single_column(&nested, *pos)?, nested.collation());
                 let rows = self.wrap(nested, SubqueryKind::Array(elem), Vec::new());
                 if let Some(array) = elem.array_of() {
-                    return Ok(Typed::new(rows, array));
+                    return Ok(Typed { collation, ..Typed::new(rows, array) });
                 }
                 let SqlType::Array(_) = elem else {
                     return Err(
@@ -144,7 +155,10 @@ impl Analyzer<'_> {
                     );
                 };
                 self.gate("an array of several dimensions")?;
-                Ok(Typed::new(array_call(&STACK_ROWS, vec![rows], elem), elem))
+                Ok(Typed {
+                    collation,
+                    ..Typed::new(array_call(&STACK_ROWS, vec![rows], elem), elem)
+                })
             }
             ast::Expr::InSubquery { expr, query, negated, pos } => {
                 let test = self.quantified(scope, expr, CmpOp::Eq, query, false, *pos, clause)?;
@@ -165,13 +179,16 @@ impl Analyzer<'_> {
         let mut nested = self.nested(scope, query, clause)?;
         let field = |(id, column): (&ColumnId, &Column)| {
             let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
-            (column.name.clone(), Typed { expr: Raw::Column(*id), spec })
+            (
+                column.name.clone(),
+                Typed { expr: Raw::Column(*id), spec, collation: column.collation.of_output() },
+            )
         };
         let Relation { plan, columns } = &nested.relation;
-        let Typed { expr, spec } =
+        let Typed { expr, spec, collation } =
             self.record(plan.columns.iter().zip(columns).map(field).collect())?;
         nested.relation.plan = self.computed(nested.relation.plan.node, vec![expr])?;
-        Ok(Typed { expr: self.wrap(nested, SubqueryKind::Scalar, Vec::new()), spec })
+        Ok(Typed { expr: self.wrap(nested, SubqueryKind::Scalar, Vec::new()), spec, collation })
     }
 
     fn quantified_expr(
@@ -188,6 +205,7 @@ impl Analyzer<'_> {
             ast::Quantifier::Array(array) => {
                 let left = self.expr(scope, &q.left, clause)?;
                 let array = self.expr(scope, array, clause)?;
+                let operands = Operands::of([&left, &array]);
                 // An array literal or a `varchar[]` compared with a `char(n)` gets that type, so
                 // trailing spaces are ignored.
                 let array = match (left.ty(), array.ty()) {
@@ -218,11 +236,12 @@ impl Analyzer<'_> {
                     .with_position(q.pos.0)
                 })?;
                 let array_ty = ty.array_of().ok_or_else(not_array)?;
+                let keys = self.comparison_keys(op, operands, ty)?;
                 let spec = TypeSpec::plain;
                 let context = crdb_value::cast::CastContext::Assignment;
                 let (left, array) = (
-                    self.coerce(left, spec(ty), context)?,
-                    self.coerce(array, spec(array_ty), context)?,
+                    ordered(keys, self.coerce(left, spec(ty), context)?),
+                    ordered(keys, self.coerce(array, spec(array_ty), context)?),
                 );
                 let left = Box::new(self.in_own_order(&POSTGRES_ORDER, (op, ty), left));
                 let array =
@@ -265,11 +284,16 @@ impl Analyzer<'_> {
                 self.subquery_expr(scope, &ast::Expr::ArraySubquery(query.clone(), q.pos), clause)?
             }
         };
+        let collated = self.pattern_collation(name, Operands::of([&text, &patterns]))?;
+        let cased = |e| match collated {
+            Some((_, oid)) => in_case(&LOWER, oid, e),
+            None => e,
+        };
         let args = vec![
-            Raw::Const(Datum::text(name)),
+            Raw::Const(Datum::text(collated.map_or(name, |(exact, _)| exact))),
             Raw::Const(Datum::Bool(q.all)),
-            self.coerce_implicit(text, SqlType::Text)?,
-            self.coerce_implicit(patterns, SqlType::Array(&SqlType::Text))?,
+            cased(self.coerce_implicit(text, SqlType::Text)?),
+            cased(self.coerce_implicit(patterns, SqlType::Array(&SqlType::Text))?),
         ];
         Ok(boolean(Raw::Call(
             FuncRef::bound(
@@ -306,9 +330,12 @@ impl Analyzer<'_> {
         let mut casts = Vec::new();
         let Relation { plan, columns } = &nested.relation;
         for (l, (id, column)) in left.into_iter().zip(plan.columns.iter().zip(columns)) {
-            let right = Typed::new(Raw::Column(*id), column.ty);
+            let collation = column.collation.of_output();
+            let right = Typed { collation, ..Typed::new(Raw::Column(*id), column.ty) };
             let ty = op::comparison_type(l.ty(), column.ty).unwrap_or(column.ty);
+            let keys = self.comparison_keys(op, Operands::of([&l, &right]), ty)?;
             let (l, r) = self.coerce_for_comparison(l, right, op.as_str(), pos)?;
+            let (l, r) = (ordered(keys, l), ordered(keys, r));
             left_exprs.push(self.in_own_order(&POSTGRES_ORDER, (op, ty), l));
             casts.push(self.in_own_order(&POSTGRES_ORDER, (op, ty), r));
         }

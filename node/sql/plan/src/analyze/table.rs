@@ -135,7 +135,7 @@ fn new_columns(
     name: &TableName,
     result: &[Column],
 ) -> Result<(Vec<ColumnDesc>, Vec<SequenceDesc>)> {
-    let (mut columns, mut sequences) = (query_columns(create, result)?, Vec::new());
+    let (mut columns, mut sequences) = (query_columns(info, create, result)?, Vec::new());
     for at in 0..=create.columns.len() {
         for like in likes.iter().filter(|it| it.clause.position == at) {
             like.add_columns(name, &mut columns, &mut sequences)?;

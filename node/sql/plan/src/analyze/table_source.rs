@@ -14,6 +14,7 @@ use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{Ident, IndexKind, LikeOption, Pos, TableConstraint};
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::collate::stored_collation;
 use super::column::attach_sequence;
 use super::constraint::add_constraint;
 use super::context::AnalysisContext;
@@ -48,6 +49,7 @@ fn push_column(columns: &mut Vec<ColumnDesc>, column: ColumnDesc) -> Result<&mut
 
 /// Returns the columns of a CREATE TABLE AS whose query has the columns `result`.
 pub(super) fn query_columns(
+    info: AnalysisContext<'_>,
     create: &ast::CreateTable,
     result: &[Column],
 ) -> Result<Vec<ColumnDesc>> {
@@ -59,7 +61,8 @@ pub(super) fn query_columns(
     for (at, column) in result.iter().enumerate() {
         let name = names.get(at).map_or(&column.name, |it| &it.value);
         let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
-        push_column(&mut columns, plain_column(name, spec))?;
+        push_column(&mut columns, plain_column(name, spec))?.collation =
+            stored_collation(info, name, column)?;
     }
     Ok(columns)
 }

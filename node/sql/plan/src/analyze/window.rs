@@ -8,6 +8,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::undefined;
+use super::collate::{key_first, keys_to_values, ordered};
 use super::frame::windowing_error;
 use super::raw::{Raw, Typed, Unplanned, WindowCall, lower_all};
 use super::scope::{Clause, Scope};
@@ -91,7 +92,16 @@ impl Analyzer<'_> {
             let message = "aggregate function calls cannot contain window function calls";
             return Err(SqlError::new(SqlState::GROUPING_ERROR, message));
         }
-        let (function, mut operands, result) = self.window_arguments(scope, call, name, clause)?;
+        let (mut function, mut operands, result) =
+            self.window_arguments(scope, call, name, clause)?;
+        let arguments = self.operands;
+        let mut extremum = None;
+        if let WindowFunction::Aggregate { kind, arg_type, result } = &mut function
+            && let Some(keys) = self.extremum_keys(*kind, arguments, *result)?
+        {
+            (*arg_type, *result, extremum) = (keys.key_type(), keys.key_type(), Some(keys));
+            key_first(keys, &mut operands);
+        }
         let before = (self.terms, self.window_terms);
         let exprs = spec.partition_by.iter().chain(spec.order_by.iter().map(|key| &key.expr));
         // A named window is out of scope in its own keys, or the analysis would never end.
@@ -116,13 +126,21 @@ impl Analyzer<'_> {
         for (key, ty) in spec.order_by.iter().zip(order_types) {
             order.push(self.key_order(key, ty)?);
         }
-        operands.extend(keys.into_iter().map(|key| key.expr));
+        for (at, key) in keys.into_iter().enumerate() {
+            self.check_key(key.collation)?;
+            let keys =
+                if at < partitioning { None } else { self.sort_keys(key.collation, key.ty())? };
+            operands.push(ordered(keys, key.expr));
+        }
         if let Some(filter) = &call.filter {
             operands.push(self.condition(scope, filter, clause, "FILTER")?);
         }
         let (filtered, frame) = (call.filter.is_some(), frame.unwrap_or_default());
         let call = Box::new(WindowCall { function, partitioning, order, filtered, frame });
-        Ok(Typed { expr: Raw::Unplanned(Unplanned::Window(call), operands), spec: result })
+        // The keys of the window do not lend their collations to the result.
+        self.operands = arguments;
+        let call = Typed::of(Raw::Unplanned(Unplanned::Window(call), operands), result);
+        Ok(keys_to_values(extremum, call))
     }
 
     /// Counts the terms that were analyzed since the counters had these values. Each use of a named

@@ -222,8 +222,11 @@ impl Analyzer<'_> {
         resolve_unknown_types(&mut self.params, &mut first)?;
         rename(&mut first, alias)?;
         // Later iterations keep the types of the first, but not its lengths and precisions.
-        let columns: Vec<Column> =
-            first.columns.iter().map(|it| Column::new(&it.name, it.ty)).collect();
+        let column = |it: &Column| Column {
+            collation: it.collation.of_output(),
+            ..Column::new(&it.name, it.ty)
+        };
+        let columns: Vec<Column> = first.columns.iter().map(column).collect();
         self.shared += 1;
         let number = self.shared;
         let [read, ids] = [(); 2].map(|()| Vec::from_iter(self.ids.add_range(columns.len())));
@@ -246,6 +249,7 @@ impl Analyzer<'_> {
         if self.has_postgres_overloads() {
             self.check_recursive_types(name, &types, &step.columns)?;
         }
+        self.check_recursive_collations(name, &first.columns, &step.columns)?;
         // A stored view keeps working, whatever an earlier release has accepted.
         if *all && (self.views.open.is_empty() || self.views.is_definition) {
             check_recursive_term(&step.plan.node, number)

@@ -318,7 +318,7 @@ impl Analyzer<'_> {
         for (at, (id, column)) in targets.iter().zip(plan.columns.iter().zip(&columns)) {
             let Some(desc) = table.columns.get(*at) else { continue };
             let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
-            exprs.push(self.assign(Typed { expr: Raw::Column(*id), spec }, desc)?);
+            exprs.push(self.assign(Typed::of(Raw::Column(*id), spec), desc)?);
         }
         Ok((self.computed(plan.node, exprs)?, targets))
     }
@@ -376,7 +376,7 @@ impl Analyzer<'_> {
                     column.used = true;
                     let array = Typed {
                         expr: earlier.map_or(Raw::Column(column.id), |it| it.1),
-                        spec: column.spec,
+                        ..column.value()
                     };
                     in_parts.push(at);
                     (

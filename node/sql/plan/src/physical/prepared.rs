@@ -11,6 +11,7 @@ use crdb_value::{DateOrder, SqlType};
 use parking_lot::Mutex;
 
 use super::StatementPlan;
+use super::derivation::Derivation;
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,12 +26,15 @@ pub struct Column {
     pub table_oid: u32,
     /// The column's number in that table, or 0.
     pub attribute: i16,
+    /// The collation of its expression.
+    pub collation: Derivation,
 }
 
 impl Column {
     /// Creates a column that does not come from a table.
     pub fn new(name: impl Into<String>, ty: SqlType) -> Self {
-        Self { name: name.into(), ty, typmod: -1, table_oid: 0, attribute: 0 }
+        let collation = Derivation::Default;
+        Self { name: name.into(), ty, typmod: -1, table_oid: 0, attribute: 0, collation }
     }
 }
 

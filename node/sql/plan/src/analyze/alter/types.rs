@@ -242,6 +242,9 @@ impl Drafter<'_> {
         let mut changed = Vec::new();
         for (at, old) in table.columns.iter().enumerate() {
             let new = self.column(at)?.clone();
+            if new.collation != old.collation {
+                self.refuse_collated_use(&new)?;
+            }
             if new.spec == old.spec && !self.is_converted(old.id) {
                 continue;
             }
@@ -293,6 +296,32 @@ impl Drafter<'_> {
         };
         column.spec.ty.is_string()
             && self.kept_expressions().iter().filter(|it| reads_column(it, column)).any(has_char)
+    }
+
+    /// Fails if the new collation of a column changes the meaning of a stored expression.
+    fn refuse_collated_use(&self, new: &ColumnDesc) -> Result<()> {
+        let mut changed = TableDesc::clone(&self.table);
+        for (column, target) in changed.columns.iter_mut().zip(&self.draft.target.columns) {
+            column.collation = target.collation;
+        }
+        let changed = Arc::new(changed);
+        for sql in self.kept_expressions() {
+            if !reads_column(&sql, new) && !reads_whole_row(&sql, &self.table) {
+                continue;
+            }
+            let e = parse_stored(&sql)?;
+            let analyze = |table| {
+                let typed =
+                    self.analyzer().stored_expression(table, &e, "stored expressions", false);
+                typed.map(|it| it.expr)
+            };
+            if analyze(&self.table).ok() != analyze(&changed).ok() {
+                let what = format!("changing the collation of a column on which {sql} depends");
+                return Err(SqlError::unsupported(what)
+                    .with_hint("Drop its index, constraint or generated column first."));
+            }
+        }
+        Ok(())
     }
 
     /// Fails if the statement changes the value of an expression over the whole row.
