@@ -53,6 +53,7 @@ const QUERIES: &[&str] = &[
     "SELECT address, flags, at FROM shop.app.typed@by_address WHERE address = '10.1.2.3/8'",
     "SELECT * FROM shop.app.counted, shop.app.kept",
     "SELECT * FROM shop.app.parted ORDER BY k",
+    "SELECT max(word) FROM shop.app.collated",
     "SELECT description FROM shop.pg_catalog.pg_description WHERE description = 'A comment'",
     "SELECT id, md5(v) FROM shop.abandoned ORDER BY id",
     "SELECT table_name FROM [SHOW TABLES FROM shop] ORDER BY 1",

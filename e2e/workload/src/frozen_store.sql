@@ -87,6 +87,8 @@ CREATE TABLE app.parted (k int PRIMARY KEY, v text) PARTITION BY RANGE (k);
 CREATE TABLE app.parted_low PARTITION OF app.parted FOR VALUES FROM (MINVALUE) TO (10);
 CREATE TABLE app.parted_rest PARTITION OF app.parted DEFAULT;
 INSERT INTO app.parted VALUES (1, 'low'), (10, 'rest');
+CREATE TABLE app.collated (word text COLLATE "sv-x-icu" PRIMARY KEY);
+INSERT INTO app.collated VALUES ('a'), ('B');
 RESET dialect;
 COMMENT ON TABLE app.altered IS 'A comment';
 RESET database;

@@ -16,7 +16,7 @@ SELECT datname, datcollate, datctype, datlocprovider, daticulocale FROM pg_datab
 
 CREATE DATABASE english LC_COLLATE 'en_US.UTF-8'
 
-SELECT collname, collprovider, collisdeterministic, collcollate FROM pg_collation ORDER BY oid
+SELECT collname, collprovider, collisdeterministic, collcollate FROM pg_collation WHERE collprovider <> 'i' ORDER BY oid
 
 SELECT name, unit, context, vartype, source, min_val, enumvals, boot_val FROM pg_settings WHERE name IN ('bytea_output', 'lock_timeout', 'max_identifier_length') ORDER BY 1
 

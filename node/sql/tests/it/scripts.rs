@@ -38,6 +38,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "index_placement",
     "index_plans",
     "indexes",
+    "language_collations",
     "materialized_views",
     "merge",
     "named_objects_and_ddl",
@@ -140,6 +141,7 @@ scripts! {
     enums views view_dependencies view_privileges materialized_views
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones
+    language_collations
     collations cursors grouping_sets named_objects_and_ddl named_statements nested_statements row_assignments
     merge writes_in_with pushdown evaluation_counts planner_rewrites valid_forms
     column_privileges privilege_escapes role_settings row_security

@@ -192,6 +192,21 @@ fn a_definition_has_a_new_literal_or_cast_only_after_the_finalization() {
 }
 
 #[test]
+fn a_definition_has_the_collation_of_a_language_only_after_the_finalization() {
+    check_gated(
+        "CREATE TABLE t (k int PRIMARY KEY, s text)",
+        &[
+            r#"CREATE TABLE u (s text COLLATE "en-x-icu")"#,
+            r#"CREATE TABLE c AS SELECT s COLLATE "en-x-icu" FROM t"#,
+            r#"ALTER TABLE t ADD CHECK (s COLLATE "en-x-icu" < 'b')"#,
+            r#"ALTER TABLE t ADD e text COLLATE "en-x-icu""#,
+            r#"ALTER TABLE t ALTER s TYPE text COLLATE "en-x-icu""#,
+            r#"CREATE VIEW v AS SELECT k FROM t ORDER BY s COLLATE "en-x-icu""#,
+        ],
+    );
+}
+
+#[test]
 fn expressions_are_printed_as_the_earlier_release_parses_them() {
     for (given, printed) in [
         (r#"s::text COLLATE "C""#, r#"(s::text) COLLATE "C""#),
