@@ -44,12 +44,13 @@ pub(crate) fn too_deep_error(most: usize) -> SqlError {
 }
 
 /// Applies the rewrites. `trace` gets the plan before them, and after each one that changes it.
+/// Returns the influence of parameters on the partitions to read.
 fn rewrite(
     settings: Settings<'_>,
     query: &mut Query,
     ids: &mut ColumnIds,
     mut trace: Option<&mut Vec<String>>,
-) -> Result<()> {
+) -> Result<ParameterUse> {
     let mut shown = Vec::new();
     let mut show = |name: &str, query: &Query| {
         let Some(trace) = &mut trace else { return };
@@ -63,7 +64,7 @@ fn rewrite(
     show("as written", query);
     if !settings.is_enabled {
         expand_partitions(query, ids, settings.env);
-        return Ok(());
+        return Ok(ParameterUse::Negligible);
     }
     if let Some(values) = settings.values {
         bind_parameters(query, settings.env, values);
@@ -77,9 +78,9 @@ fn rewrite(
         show(name, query);
     }
     settings.interrupt.check()?;
-    expand_partitions(query, ids, settings.env);
+    let parameters = expand_partitions(query, ids, settings.env);
     show("expand partitioned tables", query);
-    Ok(())
+    Ok(parameters)
 }
 
 impl Optimizer<'_> {
@@ -115,8 +116,9 @@ pub(crate) fn plan_query(
             parameters: ParameterUse::Negligible,
         });
     }
-    with_stack(settings, &mut query, |query| rewrite(settings, query, ids, trace))?;
-    with_stack(settings, &mut query, |query| optimize(settings, query))
+    let pruning = with_stack(settings, &mut query, |query| rewrite(settings, query, ids, trace))?;
+    let planned = with_stack(settings, &mut query, |query| optimize(settings, query))?;
+    Ok(PlannedQuery { parameters: planned.parameters.max(pruning), ..planned })
 }
 
 fn optimize(settings: Settings<'_>, query: &Query) -> Result<PlannedQuery> {

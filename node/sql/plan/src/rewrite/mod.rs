@@ -24,6 +24,7 @@ pub(crate) use conditions::{
     bind_parameters, fold_tests, implied_for, is_contradiction, is_test, simplified,
 };
 pub(crate) use correlation::cannot_fail;
+pub(crate) use partitions::expand_partitions;
 pub(crate) use pushdown::Pushdown;
 
 use crate::logical::{ColumnIds, Query};
@@ -48,11 +49,3 @@ pub(crate) const REWRITES: &[(&str, Rule)] = &[
     ("limit numbered rows", row_numbers::limit),
     ("drop unused columns and joins", prune::prune),
 ];
-
-/// Replaces the scans of partitioned tables with those of their partitions. Unlike the rewrites,
-/// this is not optional.
-pub(crate) fn expand_partitions(query: &mut Query, ids: &mut ColumnIds, env: &crdb_sql_expr::Env) {
-    if partitions::expand(query, ids, env) {
-        prune::prune(query, ids);
-    }
-}

@@ -14,7 +14,7 @@ use super::partition_pruning::Pruner;
 use crate::logical::{
     ColumnId, ColumnIds, ColumnSet, Definition, Node, Op, Query, SetOp, Subplan, TableScan,
 };
-use crate::physical::{PartitionScans, Scan, SetKind};
+use crate::physical::{ParameterUse, PartitionScans, Scan, SetKind};
 
 /// A partition that is left after pruning, with its guards.
 type Remaining<'a> = (&'a Scan, &'a PartitionColumns, Vec<Expr>);
@@ -28,14 +28,17 @@ struct Expander<'a> {
     read: ColumnSet,
     /// The constant columns of the target of a write, which are added at the top of its tree.
     postponed: Vec<Definition>,
+    /// Whether the values of parameters could prune further partitions.
+    awaits_parameters: bool,
 }
 
-/// Replaces the scans of partitioned tables, and returns whether there were any.
-pub(super) fn expand(query: &mut Query, ids: &mut ColumnIds, env: &Env) -> bool {
+/// Replaces the scans of partitioned tables. Unlike the rewrites, this is not optional. Returns the
+/// influence of parameters: a join looks up its keys only in a single partition.
+pub(crate) fn expand_partitions(query: &mut Query, ids: &mut ColumnIds, env: &Env) -> ParameterUse {
     let mut is_partitioned =
         |it: &Node| matches!(it, Node::Scan(it) if it.source.partitions.is_some());
     if !query.trees().any(|it| it.node.any(&mut is_partitioned)) {
-        return false;
+        return ParameterUse::Negligible;
     }
     let mut read = ColumnSet::new();
     for tree in query.trees() {
@@ -44,13 +47,23 @@ pub(super) fn expand(query: &mut Query, ids: &mut ColumnIds, env: &Env) -> bool 
             false
         });
     }
-    let mut expander = Expander { env, ids, locked: BTreeMap::new(), read, postponed: Vec::new() };
+    let mut expander = Expander {
+        env,
+        ids,
+        locked: BTreeMap::new(),
+        read,
+        postponed: Vec::new(),
+        awaits_parameters: false,
+    };
     for tree in query.trees_mut() {
         tree.node.rewrite_up(&mut |node| expander.visit(node));
         let constants = Op::Compute(std::mem::take(&mut expander.postponed));
         tree.node.update(|node| node.then(constants));
     }
-    true
+    let is_decisive = expander.awaits_parameters
+        && query.trees().any(|it| it.node.any(&mut |node| matches!(node, Node::Join(_))));
+    super::prune::prune(query, ids);
+    if is_decisive { ParameterUse::Decisive } else { ParameterUse::Negligible }
 }
 
 /// Returns the scan of a partition with the conditions of `of`, whose columns start at `first`.
@@ -143,6 +156,8 @@ impl Expander<'_> {
         if remaining.is_empty() {
             return Node::Values { columns: scan.columns().collect(), rows: Vec::new() };
         }
+        let mut guards = remaining.iter().flat_map(|(.., guards)| guards);
+        self.awaits_parameters |= guards.any(|it| it.any(&mut |e| matches!(e, Expr::Param(_))));
         if scan.source.lock.is_some() {
             self.locked.insert(scan.first, scan.columns());
         }
