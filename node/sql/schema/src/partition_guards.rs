@@ -1,7 +1,7 @@
 //! The changes that would set a partitioned table and its partitions apart, and are refused.
 
 use crdb_settings::Dialect;
-use crdb_sql_catalog::{CatalogData, LockMode, TableDesc};
+use crdb_sql_catalog::{CatalogData, ColumnDesc, LockMode, TableDesc};
 use crdb_sql_runtime::catalog_cache::Snapshot;
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sql_runtime::kv::retry_error;
@@ -22,8 +22,9 @@ pub(super) fn check_edit(
     if new.elements.home != old.elements.home {
         old.refuse_declarative_partitioning("LOCALITY")?;
     }
+    let shape = |it: &ColumnDesc| (it.name.clone(), it.spec, it.nullable);
     let is_redefined = new.elements.is_changing()
-        || new.name == old.name && new.columns != old.columns
+        || !new.columns.iter().map(shape).eq(old.columns.iter().map(shape))
         || !new.elements.oids().eq(old.elements.oids());
     let is_locked = || {
         snapshot.published().table_by_id(old.id).is_none()

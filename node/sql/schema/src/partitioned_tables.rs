@@ -15,7 +15,8 @@ use std::sync::Arc;
 use crdb_settings::Dialect;
 use crdb_sql_catalog::stored_partitions::InheritedElement;
 use crdb_sql_catalog::{
-    Access, CatalogData, LockMode, Rights, TableDesc, TableName, index_oid, undefined_table,
+    Access, CatalogData, ColumnDesc, LockMode, Rights, TableDesc, TableName, index_oid,
+    undefined_table,
 };
 use crdb_sql_plan::analyze::{
     Inheritance, inherited_primary_key, partition_place, with_primary_key,
@@ -70,6 +71,7 @@ fn passed_on(
     let is_passed = match action {
         Action::AddColumn { column, if_not_exists } => {
             let added = new.inheritable_column(column.name.as_str());
+            let added = added.filter(|(_, it)| old.column_by_id(it.id).is_none());
             if column.default.is_none() && added.is_some_and(|(_, it)| !it.sequences.is_empty()) {
                 return Err(SqlError::unsupported("adding a serial column to a partitioned table"));
             }
@@ -301,6 +303,36 @@ impl SchemaChanger {
                 .partition_of
                 .iter_mut()
                 .for_each(|it| it.inherited.push(link));
+            Ok(())
+        })
+        .await
+        .map(drop)
+    }
+
+    /// Removes the defaults of a locked table's partitions that would keep `actions` from dropping
+    /// a column with its sequence.
+    pub async fn release_sequences(
+        &self,
+        info: &SessionInfo,
+        table: u64,
+        actions: &[Action],
+    ) -> Result<()> {
+        let is_dropped = |name: &str| {
+            actions
+                .iter()
+                .any(|it| matches!(it, Action::DropColumn { name: it, .. } if it.value == name))
+        };
+        let is_released = |it: &ColumnDesc| {
+            !it.sequences.is_empty() && it.identity.is_none() && is_dropped(&it.name)
+        };
+        self.edit_schema(info, &|edits, _| {
+            let partitions = edits.snapshot.partitions_of(table);
+            for partition in partitions.filter(|it| it.columns.iter().any(is_released)) {
+                for column in edits.edit(partition).columns.iter_mut().filter(|it| is_released(it))
+                {
+                    (column.default, column.sequences) = (None, Vec::new());
+                }
+            }
             Ok(())
         })
         .await

@@ -144,6 +144,9 @@ impl Session {
         {
             check_partitioned_action(&catalog, (parent, change.only), action)?;
         }
+        for parent in &parents {
+            node.schema.release_sequences(&self.info, parent.id, change.actions).boxed().await?;
+        }
         let (tag, notices) = self.run_change(source).boxed().await?;
         let notices = notices?;
         for parent in &parents {

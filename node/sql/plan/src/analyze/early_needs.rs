@@ -69,7 +69,12 @@ impl EarlyNeeds<'_> {
             S::AddPrimaryKey(it) => self.owner(&it.table),
             S::Policy(it) => self.owner(&it.table),
             S::AlterLocality(it) => self.owner(&it.table),
-            S::AlterPartitions(it) => self.owner(&it.name),
+            S::AlterPartitions(it) => match it.action {
+                ast::PartitionAction::Attach(_) => {
+                    [self.owner(&it.name), self.owner(&it.partition)].concat()
+                }
+                _ => self.owner(&it.name),
+            },
             S::Repartition(it) => self.owner(&it.of.table),
             S::SplitAt(ast::SplitAt { of, .. }) | S::UnsplitAt(ast::UnsplitAt { of, .. }) => {
                 self.owner(&of.table)
@@ -147,7 +152,8 @@ impl EarlyNeeds<'_> {
         let references = self.references(of_columns.chain(&create.constraints));
         let copied = create.like.iter().filter_map(|it| self.relation(&it.source));
         let copied = copied.map(|id| Need::relation(id, SELECT)).collect();
-        [self.create(&create.name), references, copied].concat()
+        let parent = create.partition_of.iter().flat_map(|it| self.owner(&it.table)).collect();
+        [self.create(&create.name), references, copied, parent].concat()
     }
 
     /// Returns the needs of foreign keys. One on a table with column grants is left to the change.
