@@ -45,7 +45,8 @@ pub struct DialectRules {
     pub has_postgres_values: bool,
     /// Whether `json` is a type that keeps its text instead of a name of `jsonb`.
     pub has_json_type: bool,
-    /// Whether row locks have PostgreSQL's four strengths, and `pg_locks` lists advisory locks.
+    /// Whether row locks have PostgreSQL's four strengths, TRUNCATE locks its tables, and
+    /// `pg_locks` lists advisory locks.
     pub has_postgres_locks: bool,
     /// The session variables that have another default.
     pub defaults: &'static [(&'static str, &'static str)],

@@ -1,5 +1,6 @@
 //! TRUNCATE, as a schema change that gives a table new indexes, or as a DELETE of all rows.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_settings::Version;
@@ -103,7 +104,7 @@ impl Session {
         if has_subzones(catalog, tables)
             || tables.iter().any(|it| it.state == DescState::Creating || it.elements.job.is_some())
         {
-            if is_atomic {
+            if is_atomic || self.info.env.dialect.rules().has_postgres_locks {
                 return Box::pin(self.truncate_in_own_transaction(truncate, cancel))
                     .await
                     .map(Some);
@@ -225,6 +226,31 @@ impl Session {
         Ok(())
     }
 
+    /// Returns the targets once the open transaction has locked them against reads and writes.
+    /// Under READ COMMITTED nothing else keeps another transaction's rows out of them.
+    async fn lock_truncate_targets(
+        &mut self,
+        truncate: &ast::Truncate,
+        cancel: &CancelFlag,
+    ) -> Result<Targets> {
+        let mut locked = BTreeSet::new();
+        loop {
+            // A wait for a lock may have changed the table of a name, or the foreign keys.
+            let targets = self.truncate_targets(truncate).await?;
+            let mut is_complete = true;
+            for table in targets.tables.iter().filter(|it| it.state != DescState::Creating) {
+                if locked.insert(table.id) {
+                    is_complete = false;
+                    self.take_table_lock(table.id, LockMode::All, false, cancel).await?;
+                }
+            }
+            self.open_transaction()?.reclaim_kv();
+            if is_complete {
+                return Ok(targets);
+            }
+        }
+    }
+
     /// Runs TRUNCATE in the open transaction, including its restart of sequences.
     pub(super) async fn truncate_in_transaction(
         &mut self,
@@ -232,7 +258,10 @@ impl Session {
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
         // The restarts lock the sequences, so no row gets an old value after the deletion.
-        let targets = self.truncate_targets(truncate).await?;
+        let targets = match self.info.env.dialect.rules().has_postgres_locks {
+            true => Box::pin(self.lock_truncate_targets(truncate, cancel)).await?,
+            false => self.truncate_targets(truncate).await?,
+        };
         let Targets { catalog, tables, .. } = &targets;
         // A writer that computes a sequence's name is stopped only by the lock on its table. That
         // lock would wait for a job, though.

@@ -68,6 +68,7 @@ mod stored_names;
 mod stored_views;
 mod temporary_tables;
 mod transactions;
+mod truncate_locks;
 mod usage_counters;
 mod variable_scope;
 mod version_gate;
