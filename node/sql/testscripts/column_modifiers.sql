@@ -81,3 +81,15 @@ CREATE TABLE c (c char(3)[] DEFAULT '{abc}');
 ALTER TABLE c ALTER c TYPE text[];
 
 INSERT INTO c DEFAULT VALUES RETURNING *;
+
+-- A new generated column is checked in the dialect that it is stored in.
+
+SET dialect = postgresql15;
+
+CREATE TABLE g (i int, j int, m int GENERATED ALWAYS AS (mod(i, j)) STORED, r text GENERATED ALWAYS AS (repeat('a', abs(i))) STORED);
+
+INSERT INTO g VALUES (-3, 2);
+
+ALTER TABLE g ADD t text GENERATED ALWAYS AS (abs(i)::text) STORED;
+
+TABLE g;

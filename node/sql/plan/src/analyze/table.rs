@@ -16,6 +16,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::column::{attach_sequence, needs_sequence, new_column, row_id_column, unsupported};
 use super::constraint::add_constraint;
 use super::context::AnalysisContext;
+use super::dialect::with_assignment_mark;
 use super::enums::check_type_database;
 use super::index::is_name_taken;
 use super::locality::{
@@ -80,8 +81,9 @@ pub fn new_table(
     for def in &create.columns {
         let column = desc.columns.iter().find(|it| it.name == def.name.value);
         if let (Some(expr), Some(column)) = (&def.generated, column) {
+            let marked = with_assignment_mark(info, expr.clone());
             Analyzer::new(info, snapshot, Vec::new())
-                .generation_expression(&desc, column, expr, true)?;
+                .generation_expression(&desc, column, &marked, true)?;
         }
     }
     let mut desc = apply_partitioning(info, snapshot, &desc, create.partition_by.as_ref())?;

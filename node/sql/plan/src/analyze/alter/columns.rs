@@ -15,6 +15,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::draft::Drafter;
 use crate::analyze::apply_options;
 use crate::analyze::column::{attach_sequence, needs_sequence, new_column, set_default};
+use crate::analyze::dialect::with_assignment_mark;
 
 fn state_error(message: String) -> SqlError {
     SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
@@ -95,7 +96,8 @@ impl Drafter<'_> {
         let at = self.push_column(column);
         if let Some(expr) = &def.generated {
             let target = Arc::new(self.draft.target.clone());
-            self.analyzer().generation_expression(&target, self.column(at)?, expr, true)?;
+            let marked = with_assignment_mark(self.info, expr.clone());
+            self.analyzer().generation_expression(&target, self.column(at)?, &marked, true)?;
         }
         let key = def.primary_key.iter().map(|name| {
             let expr = ast::Expr::Column(ast::ColumnRef { parts: vec![def.name.clone()] });
