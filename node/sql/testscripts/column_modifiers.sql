@@ -93,3 +93,19 @@ INSERT INTO g VALUES (-3, 2);
 ALTER TABLE g ADD t text GENERATED ALWAYS AS (abs(i)::text) STORED;
 
 TABLE g;
+
+-- A view or policy does not flatten an array of enum values.
+
+CREATE TYPE letter AS ENUM ('a', 'b');
+
+CREATE TABLE words (w letter[]);
+
+CREATE VIEW nested AS SELECT '{{a},{b}}'::letter[] AS w;
+
+CREATE VIEW nested AS SELECT '{{words},{g}}'::regclass[] AS w;
+
+CREATE POLICY shifted ON words USING (w = '[0:1]={a,b}');
+
+CREATE VIEW nested AS SELECT ARRAY[ARRAY['a'::letter], ARRAY['b'::letter]] AS w;
+
+TABLE nested;

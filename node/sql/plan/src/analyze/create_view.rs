@@ -288,6 +288,14 @@ impl<'a> Binder<'a> {
         if self.has_equal_names && self.has_schema_qualifiers {
             return Err(same_names_error());
         }
+        // The stored form of such a literal is a flat list of references.
+        if self.bindings.values.values().any(|(ty, value)| {
+            matches!(value, Datum::Array(array) if array.shape().is_some())
+                && (ty.enum_type().is_some() || *ty == SqlType::Array(&SqlType::Regclass))
+        }) {
+            let feature = "storing an enum or regclass array literal with dimensions or bounds";
+            return Err(SqlError::unsupported(feature).with_hint("Use nested ARRAY[...] instead."));
+        }
         Ok(ViewDesc { query, ..self.view })
     }
 
