@@ -109,3 +109,5 @@ CREATE POLICY shifted ON words USING (w = '[0:1]={a,b}');
 CREATE VIEW nested AS SELECT ARRAY[ARRAY['a'::letter], ARRAY['b'::letter]] AS w;
 
 TABLE nested;
+
+CREATE TABLE named (r regclass);

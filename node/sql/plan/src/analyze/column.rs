@@ -98,6 +98,10 @@ pub(super) fn set_type(
     collation: Option<&ast::ObjectName>,
 ) -> Result<()> {
     let spec = column_type(info, snapshot, database, ty)?;
+    if is_reg_type(spec.ty) && info.env.dialect.rules().has_postgres_values {
+        let feature = format!("a column of type {}", spec.ty);
+        return Err(SqlError::unsupported(feature).with_position(pos.0));
+    }
     if matches!(spec.ty, SqlType::Unknown | SqlType::Void) || is_reg_type(spec.ty) {
         return Err(SqlError::new(
             SqlState::INVALID_TABLE_DEFINITION,
