@@ -224,10 +224,11 @@ impl<'p> Aggregator<'p> {
         for (position, (agg, mut state)) in (group.first_position..).zip(states) {
             state.seen = None;
             self.held.shrink(state.buffered);
-            key.push(match state.is_deferred || !state.ordered.is_empty() {
+            let result = match state.is_deferred || !state.ordered.is_empty() {
                 true => Box::pin(self.finish_buffered(ctx, agg, state, position)).await?,
                 false => state.accumulator.finish()?,
-            });
+            };
+            key.push(ctx.eval().in_range(result)?);
         }
         self.held.shrink(group.bytes);
         Ok(key)

@@ -74,6 +74,27 @@ impl<'a> EvalCtx<'a> {
         self.binding.semantics.is_postgres()
     }
 
+    /// Whether values beyond PostgreSQL's ranges fail as they do there. Like the other limits, this
+    /// depends on the session.
+    pub(crate) fn has_postgres_ranges(&self) -> bool {
+        self.env.format.semantics.is_postgres()
+    }
+
+    /// Returns a result, unless it is a number beyond the range of the session's dialect.
+    #[inline]
+    pub fn in_range(&self, value: Datum) -> Result<Datum> {
+        if let (Datum::Decimal(number), true) = (&value, self.has_postgres_ranges()) {
+            number.check_postgres_range()?;
+        }
+        Ok(value)
+    }
+
+    /// Returns `error` for a result that is out of range, or 0A000 if the session expects the
+    /// result of PostgreSQL, which overflows without an error.
+    pub(crate) fn overflow_error(&self, what: &str, error: SqlError) -> SqlError {
+        if self.has_postgres_ranges() { SqlError::unsupported(what) } else { error }
+    }
+
     /// Returns the session's settings under the semantics of the function that is being called.
     pub(crate) fn format(&self) -> Cow<'a, FormatSettings> {
         self.env.format.under(self.binding.semantics)

@@ -10,7 +10,7 @@ use super::Expr;
 
 /// Whether no function can tell two values apart. `1.0` and `1.00`, or a month and 30 days, are
 /// only equal.
-fn is_identical(a: &Datum, b: &Datum) -> bool {
+pub fn is_identical(a: &Datum, b: &Datum) -> bool {
     let all = |a: &[Datum], b: &[Datum]| {
         a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_identical(a, b))
     };

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crdb_value::stack::maybe_grow;
-use crdb_value::{Datum, Record, Result, SqlError, SqlState, cast};
+use crdb_value::{Datum, Record, Result, SqlError, SqlState, SqlType, cast};
 
 use super::slot_rows::{any_all, compare_rows};
 use super::{EvalCtx, Expr, SlotValue};
@@ -79,6 +79,13 @@ impl Expr {
     #[inline]
     pub fn eval(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
         self.eval_ref(ctx, row).map(Cow::into_owned)
+    }
+
+    /// Whether it is a cast by [`cast::date_for_comparison`]. No other cast of a date records
+    /// PostgreSQL's semantics.
+    pub(crate) fn is_compared_date(&self) -> bool {
+        matches!(self, Self::Cast { from, semantics, .. }
+            if semantics.is_postgres() && from.element() == SqlType::Date)
     }
 
     /// Evaluates a condition. NULL counts as false.
@@ -167,7 +174,7 @@ impl Expr {
                     return Ok(Datum::Null);
                 }
                 check_size(ctx, [l.as_ref(), r.as_ref()])?;
-                (op.f)(ctx, &l, &r)?
+                ctx.in_range((op.f)(ctx, &l, &r)?)?
             }
             Self::Not(expr) => bool_to_datum(expr.eval_ref(ctx, row)?.as_bool().map(|b| !b)),
             Self::IsNull(expr, negated) => {
@@ -186,7 +193,7 @@ impl Expr {
                 let (l, r) = (left.eval_ref(ctx, row)?, right.eval_ref(ctx, row)?);
                 Datum::Bool((l != r) != *negated)
             }
-            Self::Call(..) => self.call(ctx, row)?,
+            Self::Call(..) => ctx.in_range(self.call(ctx, row)?)?,
             Self::Case { branches, otherwise } => {
                 for (when, then) in branches {
                     if when.eval_bool(ctx, row)? {
@@ -203,6 +210,9 @@ impl Expr {
                     }
                 }
                 Datum::Null
+            }
+            Self::Cast { expr, to, .. } if self.is_compared_date() => {
+                cast::date_for_comparison(&*expr.eval_ref(ctx, row)?, to.ty, &ctx.env.format)?
             }
             Self::Cast { expr, from, to, explicit, semantics } => {
                 let format = match cast::depends_on_semantics(*from, to.ty) {

@@ -28,6 +28,7 @@ pub use comparison::CmpOp;
 pub use context::{Binding, EvalCtx, SlotValue};
 use crdb_value::{Datum, Fields, Semantics, SqlType, TypeSpec};
 pub use env::{Env, NodeEnv, RandomState, TxnVariables, VarChange, backend_pid, semantics_of};
+pub use equality::is_identical;
 pub use eval::{eval_all, srf_not_allowed};
 pub(crate) use slot_rows::any_all;
 pub use slot_rows::{RowTest, SlotRows, compare_rows};
@@ -192,7 +193,7 @@ pub enum Expr<U = Infallible> {
         from: SqlType,
         to: TypeSpec,
         explicit: bool,
-        /// See [`Semantics::for_cast`].
+        /// See [`Semantics::for_cast`]. With PostgreSQL's, a date is cast for a comparison.
         semantics: Semantics,
     },
     Array {

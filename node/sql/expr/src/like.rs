@@ -169,26 +169,35 @@ fn matches_regex(
     let regex = cached(PatternKind::Like { escape, insensitive }, pattern, || {
         let mut source = String::from("^");
         let mut chars = pattern.chars();
+        // Whether the wildcards since the last literal have a `%`, and a `_` after that.
+        let (mut has_percent, mut skips) = (false, false);
         while let Some(c) = chars.next() {
-            match c {
-                c if Some(c) == escape => {
-                    let literal = chars.next().ok_or_else(|| {
-                        SqlError::new(
-                            SqlState::INVALID_ESCAPE,
-                            "LIKE pattern must not end with escape character",
-                        )
-                    })?;
-                    source.push_str(&fancy_regex::escape(literal.encode_utf8(&mut [0; 4])));
+            let literal = match c {
+                c if Some(c) == escape => chars.next(),
+                '%' | '_' => {
+                    source.push_str(if c == '%' { ".*" } else { "." });
+                    (has_percent, skips) =
+                        (has_percent || c == '%', skips || has_percent && c == '_');
+                    continue;
                 }
-                '%' => source.push_str(".*"),
-                '_' => source.push('.'),
-                c => source.push_str(&fancy_regex::escape(c.encode_utf8(&mut [0; 4]))),
+                c => Some(c),
+            };
+            match literal {
+                Some(c) => source.push_str(&fancy_regex::escape(c.encode_utf8(&mut [0; 4]))),
+                // The texts on which PostgreSQL's matcher gets as far as a trailing escape.
+                None => source.push_str(if skips { ".*" } else { ".+" }),
             }
+            (has_percent, skips) = (false, false);
         }
         source.push('$');
         compile(&source, insensitive)
     })?;
-    regex.is_match(text).map_err(regex_error)
+    let is_match = regex.is_match(text).map_err(regex_error)?;
+    if is_match && pattern.chars().rev().take_while(|c| Some(*c) == escape).count() % 2 == 1 {
+        let message = "LIKE pattern must not end with escape character";
+        return Err(SqlError::new(SqlState::INVALID_ESCAPE, message));
+    }
+    Ok(is_match)
 }
 
 /// Evaluates `text SIMILAR TO pattern`.

@@ -110,7 +110,7 @@ pub fn depends_on_semantics(from: SqlType, to: SqlType) -> bool {
         (T::Int2 | T::Int4, T::Oid) | (T::Oid, T::Int4) => true,
         (from, to) if from.is_string() || from == T::Unknown => {
             matches!(to.category(), Category::DateTime | Category::Timespan)
-                || matches!(to, T::Uuid | T::Bytea | T::Oid | T::QChar)
+                || matches!(to, T::Uuid | T::Bytea | T::Oid | T::QChar | T::Numeric)
         }
         _ => false,
     }
@@ -267,7 +267,7 @@ pub fn cast(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> 
 fn cast_uncommon(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
     use SqlType as T;
     Ok(match (value, to) {
-        (Datum::JsonText(text), T::Jsonb) => Datum::json(json::parse(text)?),
+        (Datum::JsonText(text), T::Jsonb) => Datum::json(json::parse_under(text, fmt.semantics)?),
         (Datum::Json(_), T::Json) => Datum::JsonText(value.to_text(from, fmt).into()),
         (Datum::Bytes(address), T::MacAddr | T::MacAddr8) => macaddr::cast(address, to)?,
         (Datum::Inet(address), T::Cidr) => Datum::Inet(address.network()),
@@ -315,7 +315,45 @@ fn cast_json(value: &Json, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
     }
 }
 
-fn date_micros(days: i32) -> Result<i64> {
+/// Casts a date, or an array of dates, for a comparison with timestamps of the type `to`. A date
+/// beyond their range becomes a stand-in between the last of them and `infinity`.
+pub fn date_for_comparison(value: &Datum, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
+    let micros = match value {
+        Datum::Array(dates) => {
+            let element = to.element();
+            return Ok(dates.map(element, |it| date_for_comparison(it, element, fmt))?.into());
+        }
+        Datum::Date(DATE_INFINITY) => TS_INFINITY,
+        Datum::Date(DATE_NEG_INFINITY) => TS_NEG_INFINITY,
+        Datum::Date(days) => {
+            match datetime::check_timestamp(i64::from(*days).saturating_mul(DAY)) {
+                Some(local) if to == SqlType::TimestampTz => from_local(local, fmt),
+                Some(local) => local,
+                None => TS_INFINITY - 1,
+            }
+        }
+        _ => return Ok(Datum::Null),
+    };
+    Ok(if to == SqlType::TimestampTz { Datum::TimestampTz } else { Datum::Timestamp }(micros))
+}
+
+/// Applies [`to_local`] or [`from_local`]. PostgreSQL's semantics check the range of the result.
+fn shifted(
+    micros: i64,
+    convert: fn(i64, &FormatSettings) -> i64,
+    fmt: &FormatSettings,
+) -> Result<i64> {
+    let converted = convert(micros, fmt);
+    if fmt.semantics.is_postgres() && micros != TS_INFINITY {
+        datetime::check_supported_timestamp(converted.into())?;
+    }
+    Ok(converted)
+}
+
+fn date_micros(days: i32, fmt: &FormatSettings) -> Result<i64> {
+    if fmt.semantics.is_postgres() {
+        datetime::check_supported_timestamp(i128::from(days) * i128::from(DAY))?;
+    }
     match days {
         DATE_INFINITY => Ok(TS_INFINITY),
         DATE_NEG_INFINITY => Ok(TS_NEG_INFINITY),
@@ -352,10 +390,12 @@ pub fn from_local(micros: i64, fmt: &FormatSettings) -> i64 {
 fn cast_time(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
     use SqlType as T;
     Ok(match (value, to) {
-        (Datum::Date(d), T::Timestamp) => Datum::Timestamp(date_micros(*d)?),
-        (Datum::Date(d), T::TimestampTz) => Datum::TimestampTz(from_local(date_micros(*d)?, fmt)),
-        (Datum::Timestamp(m), T::TimestampTz) => Datum::TimestampTz(from_local(*m, fmt)),
-        (Datum::TimestampTz(m), T::Timestamp) => Datum::Timestamp(to_local(*m, fmt)),
+        (Datum::Date(d), T::Timestamp) => Datum::Timestamp(date_micros(*d, fmt)?),
+        (Datum::Date(d), T::TimestampTz) => {
+            Datum::TimestampTz(shifted(date_micros(*d, fmt)?, from_local, fmt)?)
+        }
+        (Datum::Timestamp(m), T::TimestampTz) => Datum::TimestampTz(shifted(*m, from_local, fmt)?),
+        (Datum::TimestampTz(m), T::Timestamp) => Datum::Timestamp(shifted(*m, to_local, fmt)?),
         (Datum::Timestamp(m), T::Date) => micros_date(*m),
         (Datum::TimestampTz(m), T::Date) => micros_date(to_local(*m, fmt)),
         (

@@ -171,7 +171,7 @@ impl<'p> Evaluator<'p> {
                 ctx.reserve_memory(grown)?;
             }
         }
-        let value = state.clone().finish()?;
+        let value = ctx.eval().in_range(state.clone().finish()?)?;
         self.last = Some(FrameAggregate { rows, state, bytes, value: value.clone() });
         Ok(value)
     }

@@ -239,10 +239,11 @@ fn float_width_bucket(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let position = crdb_value::cast::int_to_float(count) * (x - low) / (high - low) + 1.0;
     match width_bucket(x, low, high, count)? {
         #[expect(clippy::cast_possible_truncation, reason = "lies between 1 and count + 1")]
-        Datum::Int(inner)
-            if ctx.is_postgres() && (1..=count).contains(&inner) && position.is_finite() =>
-        {
-            Ok(Datum::Int((position as i64).min(i32::MAX.into())))
+        Datum::Int(inner) if ctx.is_postgres() && (1..=count).contains(&inner) => {
+            match position < f64::from(i32::MAX) + 1.0 {
+                true => Ok(Datum::Int(position as i64)),
+                false => Err(SqlError::unsupported("a width_bucket() whose arithmetic overflows")),
+            }
         }
         bucket => Ok(bucket),
     }

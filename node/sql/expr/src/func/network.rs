@@ -162,7 +162,9 @@ pub(super) const OPERATORS: &[Builtin] = &[
     Builtin::added("+", &[INET, INT8], S::Inet, |_, a| plus(inet_at(a, 0)?, int_at(a, 1).into())),
     Builtin::added("+", &[INT8, INET], S::Inet, |_, a| plus(inet_at(a, 1)?, int_at(a, 0).into())),
     Builtin::added("-", &[INET, INT8], S::Inet, |_, a| {
-        plus(inet_at(a, 0)?, -i128::from(int_at(a, 1)))
+        // PostgreSQL's negation overflows without an error.
+        let overflow = || SqlError::unsupported("subtracting the smallest bigint from an address");
+        plus(inet_at(a, 0)?, int_at(a, 1).checked_neg().ok_or_else(overflow)?.into())
     }),
     Builtin::added("-", &[INET; 2], S::Int8, difference),
     Builtin::added("~", &[MAC], S::MacAddr, |_, a| mapped_mac(a, |_, it| !it)),

@@ -173,6 +173,10 @@ fn positions(entry: &Builtin, call: Call<'_>) -> Option<Vec<usize>> {
 
 /// Chooses by PostgreSQL's rules among the overloads that it has.
 fn choose_postgres(call: Call<'_>) -> std::result::Result<Resolved, NoOverload> {
+    // PostgreSQL also has `age(xid)`.
+    if call.name == "age" && call.types == [SqlType::Unknown] {
+        return Err(NoOverload::Ambiguous);
+    }
     let mut fitting = Vec::new();
     for entry in candidates(call.name) {
         let is_listed = !matches!(entry.origin, Origin::Cockroach | Origin::Superseded);

@@ -150,12 +150,17 @@ pub(super) const TABLE: &[Builtin] = &[
         let keep = if n < 0 { (have + n).max(0) } else { n };
         text(source.chars().take(usize::try_from(keep).unwrap_or(usize::MAX)).collect::<String>())
     }),
-    Builtin::new("right", &[TEXT, INT], S::Text, |_, a| {
+    Builtin::new("right", &[TEXT, INT], S::Text, |ctx, a| {
         let (source, n) = (str_at(a, 0), int_at(a, 1));
+        // PostgreSQL's negation overflows without an error.
+        if n == i64::from(i32::MIN) && ctx.is_postgres() {
+            return Err(SqlError::unsupported("right() with the smallest integer"));
+        }
         let have = i64::try_from(source.chars().count()).unwrap_or(i64::MAX);
         let skip = if n < 0 { n.saturating_neg() } else { (have - n).max(0) };
         text(source.chars().skip(usize::try_from(skip).unwrap_or(usize::MAX)).collect::<String>())
-    }),
+    })
+    .by_semantics(),
     Builtin::new("lpad", &[TEXT, INT], S::Text, |ctx, a| pad(ctx, a, true)),
     Builtin::new("lpad", &[TEXT, INT, TEXT], S::Text, |ctx, a| pad(ctx, a, true)),
     Builtin::new("rpad", &[TEXT, INT], S::Text, |ctx, a| pad(ctx, a, false)),

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 
 use crdb_format::{Mode, Number, Zone};
 use crdb_value::cast::{apply_typmod, from_local};
-use crdb_value::civil::{Civil, DAY, SECOND};
+use crdb_value::civil::{Civil, SECOND};
 use crdb_value::{Datum, Decimal, Result, SqlType as S, TypeSpec, datetime};
 
 use super::builtin::t::{FLOAT, INT4, INT8, INTERVAL, NUM, REAL, TEXT, TS, TSTZ};
 use super::builtin::{Builtin, check_length, float_at, int_at, str_at, text};
-use super::time::arithmetic::{checked, is_infinite, micros_at};
+use super::time::arithmetic::{checked, days_in_micros, is_infinite, micros_at};
 use super::time::construct::date_of;
 use crate::EvalCtx;
 
@@ -85,13 +85,13 @@ fn format_narrow(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 fn to_timestamp(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let parsed = crdb_format::parse_timestamp(str_at(args, 0), str_at(args, 1), Mode::Lenient)?;
     let Civil { year, month, day, micros } = parsed.time;
-    let local = i64::from(date_of(year, month, day)?)
-        .checked_mul(DAY)
-        .and_then(|it| it.checked_add(micros));
-    let utc = checked(local.and_then(|local| match parsed.offset_seconds {
-        Some(offset) => local.checked_sub(i64::from(offset) * SECOND),
-        None => Some(from_local(local, &ctx.env.format)),
-    }))?;
+    let local = days_in_micros(date_of(year, month, day)?) + i128::from(micros);
+    let utc = match (parsed.offset_seconds, i64::try_from(local)) {
+        (Some(offset), _) => local - i128::from(offset) * i128::from(SECOND),
+        (None, Ok(local)) => from_local(local, &ctx.env.format).into(),
+        (None, Err(_)) => local,
+    };
+    let utc = checked(ctx, utc)?;
     let digits = parsed.fraction_digits.and_then(|it| it.try_into().ok()).unwrap_or(6);
     apply_typmod(Datum::TimestampTz(utc), TypeSpec::with_fraction(S::TimestampTz, digits), true)
 }

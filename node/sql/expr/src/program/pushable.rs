@@ -143,7 +143,8 @@ fn is_pushable_within(expr: &Expr, depth: usize) -> bool {
                 && (!has_pattern || args.iter().skip(1).all(Expr::is_row_independent))
         }
         Expr::Cast { from, to, semantics, .. } => {
-            !semantics.is_postgres() && is_pushable_cast(*from, *to)
+            // The replica makes a plain cast, and so leaves a date beyond the range to the gateway.
+            (!semantics.is_postgres() || expr.is_compared_date()) && is_pushable_cast(*from, *to)
         }
         Expr::Column(_)
         | Expr::Compare(..)

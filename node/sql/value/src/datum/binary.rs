@@ -127,8 +127,8 @@ impl Datum {
                 }
                 Self::Time(micros)
             }
-            SqlType::Timestamp => Self::Timestamp(decode_timestamp(ty, bytes)?),
-            SqlType::TimestampTz => Self::TimestampTz(decode_timestamp(ty, bytes)?),
+            SqlType::Timestamp => Self::Timestamp(decode_timestamp(ty, bytes, settings)?),
+            SqlType::TimestampTz => Self::TimestampTz(decode_timestamp(ty, bytes, settings)?),
             SqlType::Interval => {
                 let all = fixed::<16>(bytes).ok_or_else(bad)?;
                 let (micros, rest) = all.split_first_chunk::<8>().ok_or_else(bad)?;
@@ -150,7 +150,7 @@ impl Datum {
                     // Clients also send the binary form of `json`, which is plain text.
                     text => text,
                 };
-                Self::json(json::parse(utf8(body)?)?)
+                Self::json(json::parse_under(utf8(body)?, settings.semantics)?)
             }
             SqlType::Json
             | SqlType::JsonPath
@@ -257,13 +257,10 @@ fn decode_date(bytes: [u8; 4]) -> Result<i32> {
     }
 }
 
-fn decode_timestamp(ty: SqlType, bytes: &[u8]) -> Result<i64> {
+fn decode_timestamp(ty: SqlType, bytes: &[u8], settings: &FormatSettings) -> Result<i64> {
     match i64::from_be_bytes(fixed(bytes).ok_or_else(|| invalid_binary_error(ty))?) {
         infinite @ (i64::MAX | i64::MIN) => Ok(infinite),
-        micros => micros
-            .checked_add(PG_EPOCH_MICROS)
-            .and_then(super::datetime::check_timestamp)
-            .ok_or_else(|| SqlError::new(SqlState::DATETIME_OVERFLOW, "timestamp out of range")),
+        micros => settings.timestamp(i128::from(micros) + i128::from(PG_EPOCH_MICROS)),
     }
 }
 

@@ -78,6 +78,12 @@ impl Civil {
         days_from_civil(self.year, self.month, self.day).checked_mul(DAY)?.checked_add(self.micros)
     }
 
+    /// Like [`Self::to_micros`], for any year.
+    pub fn to_wide_micros(self) -> i128 {
+        let days = days_from_civil(self.year, self.month, self.day);
+        i128::from(days) * i128::from(DAY) + i128::from(self.micros)
+    }
+
     /// Adds months, and clamps the day to the length of the resulting month.
     pub fn add_months(self, months: i64) -> Option<Self> {
         let total = self.year.checked_mul(12)?.checked_add(i64::from(self.month) - 1)?;

@@ -8,6 +8,7 @@ use bigdecimal::{BigDecimal, RoundingMode, Signed, ToPrimitive, Zero};
 
 use super::finite::{FiniteDecimal, Small};
 use crate::error::{Result, SqlError, SqlState};
+use crate::semantics::Semantics;
 
 /// A value of type NUMERIC.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,6 +28,8 @@ const MIN_SIGNIFICANT_DIGITS: i64 = 20;
 /// The maximum number of digits after the decimal point.
 const MAX_SCALE: i64 = 16_383;
 const MAX_DIGITS: u64 = 147_455;
+/// PostgreSQL's maximum number of digits before the decimal point.
+const MAX_WHOLE_DIGITS: u32 = 131_072;
 
 /// Returns the error for a result with more digits than a numeric can hold (22003).
 pub fn overflow() -> SqlError {
@@ -116,7 +119,28 @@ impl Decimal {
     /// Reads a literal.
     #[inline]
     pub fn parse(text: &str) -> Result<Self> {
-        Self::parse_plain(text.as_bytes()).map_or_else(|| Self::parse_any(text), Ok)
+        Self::parse_under(text, Semantics::Cockroach)
+    }
+
+    /// Reads a literal. PostgreSQL's semantics refuse more digits than it can hold, instead of
+    /// rounding them.
+    #[inline]
+    pub fn parse_under(text: &str, semantics: Semantics) -> Result<Self> {
+        Self::parse_plain(text.as_bytes()).map_or_else(|| Self::parse_any(text, semantics), Ok)
+    }
+
+    /// Fails if the number has more digits before the point than PostgreSQL can hold.
+    #[inline]
+    pub fn check_postgres_range(&self) -> Result<()> {
+        // A byte holds fewer than three digits, and counting them is slow.
+        let is_long = self.memory() > MAX_WHOLE_DIGITS as usize / 3;
+        let Self::Finite(finite) = self else { return Ok(()) };
+        let whole = |it: &BigDecimal| it.digits().cast_signed() - it.fractional_digit_count();
+        if is_long && whole(&finite.to_big()) > MAX_WHOLE_DIGITS.into() {
+            Err(overflow())
+        } else {
+            Ok(())
+        }
     }
 
     /// Reads a short number without an exponent, quickly. Returns `None` for any other text.
@@ -126,7 +150,7 @@ impl Decimal {
         Small::parse(text).map(Self::from)
     }
 
-    fn parse_any(text: &str) -> Result<Self> {
+    fn parse_any(text: &str, semantics: Semantics) -> Result<Self> {
         let trimmed = text.trim();
         let invalid = || {
             SqlError::new(
@@ -152,13 +176,25 @@ impl Decimal {
         {
             return Err(invalid());
         }
+        let is_postgres = semantics.is_postgres();
+        // A zero has no digits that its exponent could shift.
+        let is_zero = is_postgres && digits.bytes().all(|b| matches!(b, b'0' | b'.'));
+        let exponent = match is_zero && exponent < i64::from(i32::MAX / 2) {
+            true => exponent.min(MAX_WHOLE_DIGITS.into()),
+            false => exponent,
+        };
         if exponent.unsigned_abs() > 150_000 {
             return Err(overflow());
         }
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let scale = i64::try_from(fraction.len()).map_err(|_| overflow())? - exponent;
         let int = BigInt::from_str(&format!("{whole}{fraction}")).map_err(|_| invalid())?;
-        Self::checked(BigDecimal::new(int, scale))
+        let value = Self::checked(BigDecimal::new(int, scale))?;
+        match is_postgres {
+            true if scale > MAX_SCALE => Err(overflow()),
+            true => value.check_postgres_range().map(|()| value),
+            false => Ok(value),
+        }
     }
 
     fn sign(&self) -> i32 {

@@ -36,7 +36,7 @@ pub use text::{parse_bool, parse_escaped, parse_hex, push_hex};
 
 use self::datetime::DateTimeContext;
 use crate::enums::EnumCatalog;
-use crate::error::Result;
+use crate::error::{Result, SqlError, SqlState};
 use crate::semantics::Semantics;
 use crate::types::{SqlType, TypeSpec};
 
@@ -202,6 +202,15 @@ impl FormatSettings {
             true => Cow::Borrowed(self),
             false => Cow::Owned(Self { semantics, ..self.clone() }),
         }
+    }
+
+    /// Returns the finite timestamp with these microseconds since 1970, unless it is out of range.
+    pub fn timestamp(&self, micros: i128) -> Result<i64> {
+        if self.semantics.is_postgres() {
+            datetime::check_supported_timestamp(micros)?;
+        }
+        let held = micros.try_into().ok().and_then(datetime::check_timestamp);
+        held.ok_or_else(|| SqlError::new(SqlState::DATETIME_OVERFLOW, "timestamp out of range"))
     }
 
     /// Returns the context for parsing dates and times.

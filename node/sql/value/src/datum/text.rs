@@ -93,7 +93,7 @@ impl Datum {
             SqlType::Bool => Self::Bool(parse_bool(text).ok_or_else(|| invalid(ty, text))?),
             SqlType::Int2 | SqlType::Int4 | SqlType::Int8 => Self::Int(parse_int(ty, text)?),
             SqlType::Float4 | SqlType::Float8 => Self::Float(parse_float(ty, text)?),
-            SqlType::Numeric => Self::decimal(Decimal::parse(text)?),
+            SqlType::Numeric => Self::decimal(Decimal::parse_under(text, settings.semantics)?),
             SqlType::Bytea => Self::Bytes(Arc::from(parse_bytea(text, settings.semantics)?)),
             SqlType::Date => Self::Date(datetime::parse_date(text, &settings.datetime_context())?),
             SqlType::Time => Self::Time(datetime::parse_time(text, &settings.datetime_context())?),
@@ -122,7 +122,7 @@ impl Datum {
             SqlType::Uuid => {
                 Self::Uuid(parse_uuid(text, settings.semantics).ok_or_else(|| invalid(ty, text))?)
             }
-            SqlType::Jsonb => Self::json(json::parse(text)?),
+            SqlType::Jsonb => Self::json(json::parse_under(text, settings.semantics)?),
             SqlType::Json => json::raw::check(text).map(|()| Self::JsonText(text.into()))?,
             SqlType::JsonPath => {
                 let missing = || SqlError::unsupported("a jsonpath in this place");

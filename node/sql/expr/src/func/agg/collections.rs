@@ -6,6 +6,7 @@ use crdb_value::{Datum, Json, Result, SqlError, SqlState, SqlType as S, json};
 use super::kind::AggKind;
 use crate::EvalCtx;
 use crate::func::array::accumulated;
+use crate::func::builtin::Builtin;
 use crate::func::json::{to_json_text, to_jsonb, to_key, value_of};
 
 /// An aggregate with the types of its values and its result.
@@ -85,6 +86,20 @@ pub(super) fn finish(
     })
 }
 
+fn check_fraction(fraction: f64) -> Result<()> {
+    if (0.0..=1.0).contains(&fraction) {
+        return Ok(());
+    }
+    let message = format!("percentile value {fraction} is not between 0 and 1");
+    Err(SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, message))
+}
+
+/// The percentile of no rows. It is NULL, unless the fraction is a single invalid one.
+pub static EMPTY_PERCENTILE: Builtin = Builtin::new("empty_percentile", &[], S::Unknown, |_, a| {
+    let [Datum::Float(fraction)] = a else { return Ok(Datum::Null) };
+    check_fraction(*fraction).map(|()| Datum::Null)
+});
+
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -92,10 +107,7 @@ pub(super) fn finish(
 )]
 fn percentile(kind: AggKind, sorted: &[Datum], fraction: &Datum) -> Result<Datum> {
     let Datum::Float(fraction) = fraction else { return Ok(Datum::Null) };
-    if !(0.0..=1.0).contains(fraction) {
-        let message = format!("percentile value {fraction} is not between 0 and 1");
-        return Err(SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, message));
-    }
+    check_fraction(*fraction)?;
     let count = int_to_float(sorted.len().try_into().unwrap_or(i64::MAX));
     let item = |at: f64| sorted.get(at as usize).cloned().unwrap_or_default();
     if kind == AggKind::PercentileDisc {

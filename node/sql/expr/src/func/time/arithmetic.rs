@@ -3,7 +3,7 @@
 use crdb_value::cast::{cast, from_local, to_local};
 use crdb_value::civil::{Civil, DAY, SECOND};
 use crdb_value::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
-use crdb_value::{Datum, Interval, Result, SqlError, SqlState, SqlType as S, civil, datetime};
+use crdb_value::{Datum, Interval, Result, SqlError, SqlState, SqlType as S, civil};
 
 use crate::EvalCtx;
 use crate::func::builtin::t::{DATE, INTERVAL, TIME, TIMETZ, TS, TSTZ};
@@ -32,24 +32,35 @@ pub(in crate::func) fn is_infinite(micros: i64) -> bool {
     matches!(micros, TS_INFINITY | TS_NEG_INFINITY)
 }
 
-/// Returns a finite timestamp, unless it is missing or out of range.
-pub(in crate::func) fn checked(micros: Option<i64>) -> Result<i64> {
-    micros.and_then(datetime::check_timestamp).ok_or_else(out_of_range)
+/// Returns a finite timestamp, unless it is out of range.
+pub(in crate::func) fn checked(ctx: &EvalCtx<'_>, micros: impl Into<i128>) -> Result<i64> {
+    ctx.env.format.timestamp(micros.into())
+}
+
+/// Returns the microseconds of a number of days.
+pub(in crate::func) fn days_in_micros(days: i32) -> i128 {
+    i128::from(days) * i128::from(DAY)
 }
 
 /// Adds an interval to a local timestamp: first months, then days, then microseconds.
-pub(in crate::func) fn add_interval(local: i64, interval: Interval) -> Result<i64> {
+fn add_interval(ctx: &EvalCtx<'_>, local: i64, interval: Interval) -> Result<i64> {
     if is_infinite(local) {
         return Ok(local);
     }
-    let moved = match interval.months {
-        0 => Some(local),
-        months => Civil::from_micros(local).add_months(months.into()).and_then(Civil::to_micros),
+    let after_months = match interval.months {
+        0 => local.into(),
+        months => {
+            let moved = Civil::from_micros(local).add_months(months.into());
+            moved.ok_or_else(out_of_range)?.to_wide_micros()
+        }
     };
-    let days = i64::from(interval.days).checked_mul(DAY);
-    checked(
-        moved.zip(days).and_then(|(at, days)| at.checked_add(days)?.checked_add(interval.micros)),
-    )
+    let after_days = after_months + days_in_micros(interval.days);
+    for step in [after_months, after_days] {
+        if i64::try_from(step).is_err() {
+            return checked(ctx, step);
+        }
+    }
+    checked(ctx, after_days + i128::from(interval.micros))
 }
 
 /// Adds an interval to a UTC timestamp. Months and days are added in the session's time zone.
@@ -64,28 +75,32 @@ pub(in crate::func) fn add_interval_tz(
     let mut moved = utc;
     let [months, days] = [(interval.months, 0), (0, interval.days)];
     for (months, days) in [months, days].into_iter().filter(|it| *it != (0, 0)) {
-        let local =
-            add_interval(to_local(moved, &ctx.env.format), Interval { months, days, micros: 0 })?;
+        let local = add_interval(
+            ctx,
+            to_local(moved, &ctx.env.format),
+            Interval { months, days, micros: 0 },
+        )?;
         moved = from_local(local, &ctx.env.format);
     }
-    checked(moved.checked_add(interval.micros))
+    checked(ctx, i128::from(moved) + i128::from(interval.micros))
 }
 
 /// Returns `a - b` as an interval of days and microseconds.
-pub(in crate::func) fn difference(a: i64, b: i64) -> Result<Interval> {
+pub(in crate::func) fn difference(ctx: &EvalCtx<'_>, a: i64, b: i64) -> Result<Interval> {
     if is_infinite(a) || is_infinite(b) {
         let message = "cannot subtract infinite timestamps";
         return Err(SqlError::new(SqlState::DATETIME_OVERFLOW, message));
     }
-    let diff = a.checked_sub(b).ok_or_else(out_of_range)?;
+    let overflow = || ctx.overflow_error("a difference of over 292,277 years", out_of_range());
+    let diff = a.checked_sub(b).ok_or_else(overflow)?;
     let days = i32::try_from(diff / DAY).map_err(|_| out_of_range())?;
     Ok(Interval { months: 0, days, micros: diff % DAY })
 }
 
 /// Subtracts two local times field by field. `is_later` tells the order of their instants.
-fn age(a: i64, b: i64, is_later: bool) -> Result<Datum> {
+fn age(ctx: &EvalCtx<'_>, a: i64, b: i64, is_later: bool) -> Result<Datum> {
     if is_infinite(a) || is_infinite(b) {
-        return Err(out_of_range());
+        return Err(ctx.overflow_error("the age of an infinite time", out_of_range()));
     }
     let (later, earlier, sign) = if is_later { (a, b, 1) } else { (b, a, -1) };
     let (l, e) = (Civil::from_micros(later), Civil::from_micros(earlier));
@@ -104,7 +119,7 @@ fn age(a: i64, b: i64, is_later: bool) -> Result<Datum> {
 }
 
 fn zoned_age(ctx: &EvalCtx<'_>, a: i64, b: i64) -> Result<Datum> {
-    age(to_local(a, &ctx.env.format), to_local(b, &ctx.env.format), a >= b)
+    age(ctx, to_local(a, &ctx.env.format), to_local(b, &ctx.env.format), a >= b)
 }
 
 fn midnight(ctx: &EvalCtx<'_>) -> i64 {
@@ -133,7 +148,7 @@ fn justify_interval(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     interval(part(total / day / 30), part(total / day % 30), part(total % day))
 }
 
-fn date_bin(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+fn date_bin(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let (stride, time, origin) = (interval_at(args, 0), micros_at(args, 1), micros_at(args, 2));
     let overflow = |message| Err(SqlError::new(SqlState::DATETIME_OVERFLOW, message));
     let binned = match i64::try_from(stride.total_micros()) {
@@ -148,7 +163,7 @@ fn date_bin(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         stride => {
             let (stride, since) =
                 stride.ok().zip(time.checked_sub(origin)).ok_or_else(interval_overflow)?;
-            checked(time.checked_sub(since.rem_euclid(stride)))?
+            checked(ctx, i128::from(time) - i128::from(since.rem_euclid(stride)))?
         }
     };
     Ok(if let Some(Datum::Timestamp(_)) = args.get(1) {
@@ -162,7 +177,7 @@ fn date_bin(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 pub(in crate::func) fn plus(ctx: &EvalCtx<'_>, time: &Datum, interval: Interval) -> Result<Datum> {
     let of_day = |time: i64| (time + interval.micros % DAY).rem_euclid(DAY);
     Ok(match time {
-        Datum::Timestamp(t) => Datum::Timestamp(add_interval(*t, interval)?),
+        Datum::Timestamp(t) => Datum::Timestamp(add_interval(ctx, *t, interval)?),
         Datum::TimestampTz(t) => Datum::TimestampTz(add_interval_tz(ctx, *t, interval)?),
         Datum::Time(t) => Datum::Time(of_day(*t)),
         Datum::TimeTz(t, offset) => Datum::TimeTz(of_day(*t), *offset),
@@ -174,11 +189,12 @@ pub(in crate::func) fn plus(ctx: &EvalCtx<'_>, time: &Datum, interval: Interval)
 }
 
 /// Adds a time of day to a date. The result has a zone if the time has one.
-pub(in crate::func) fn on_date(date: &Datum, time: &Datum) -> Result<Datum> {
+pub(in crate::func) fn on_date(ctx: &EvalCtx<'_>, date: &Datum, time: &Datum) -> Result<Datum> {
     let at = |micros: i64| match date {
         Datum::Date(DATE_INFINITY) => Ok(TS_INFINITY),
         Datum::Date(DATE_NEG_INFINITY) => Ok(TS_NEG_INFINITY),
-        _ => checked(micros_at(std::slice::from_ref(date), 0).checked_add(micros)),
+        Datum::Date(days) => checked(ctx, days_in_micros(*days) + i128::from(micros)),
+        _ => Err(out_of_range()),
     };
     match time {
         Datum::TimeTz(time, offset) => {
@@ -221,15 +237,15 @@ pub(super) const TABLE: &[Builtin] = &[
         zoned_age(c, micros_at(a, 0), micros_at(a, 1))
     })
     .stable(),
-    Builtin::new("age", &[TS; 2], S::Interval, |_, a| {
-        age(micros_at(a, 0), micros_at(a, 1), micros_at(a, 0) >= micros_at(a, 1))
+    Builtin::new("age", &[TS; 2], S::Interval, |c, a| {
+        age(c, micros_at(a, 0), micros_at(a, 1), micros_at(a, 0) >= micros_at(a, 1))
     }),
     Builtin::new("age", &[TSTZ], S::Interval, |c, a| {
         zoned_age(c, from_local(midnight(c), &c.env.format), micros_at(a, 0))
     })
     .stable(),
     Builtin::added("age", &[TS], S::Interval, |c, a| {
-        age(midnight(c), micros_at(a, 0), midnight(c) >= micros_at(a, 0))
+        age(c, midnight(c), micros_at(a, 0), midnight(c) >= micros_at(a, 0))
     })
     .stable(),
     Builtin::added("date_bin", &[INTERVAL, TS, TS], S::Timestamp, date_bin),
@@ -271,9 +287,9 @@ pub(super) const TABLE: &[Builtin] = &[
 ];
 
 pub(in crate::func) const OPERATORS: &[Builtin] = &[
-    Builtin::added("+", &[TIME, DATE], S::Timestamp, |_, a| date_and_time(a, 1)),
-    Builtin::added("+", &[TIMETZ, DATE], S::TimestampTz, |_, a| date_and_time(a, 1)),
-    Builtin::added("+", &[DATE, TIMETZ], S::TimestampTz, |_, a| date_and_time(a, 0)),
+    Builtin::added("+", &[TIME, DATE], S::Timestamp, |c, a| date_and_time(c, a, 1)),
+    Builtin::added("+", &[TIMETZ, DATE], S::TimestampTz, |c, a| date_and_time(c, a, 1)),
+    Builtin::added("+", &[DATE, TIMETZ], S::TimestampTz, |c, a| date_and_time(c, a, 0)),
     Builtin::added("+", &[TIMETZ, INTERVAL], S::TimeTz, |c, a| {
         plus(c, a.first().unwrap_or(&Datum::Null), interval_at(a, 1))
     }),
@@ -287,6 +303,8 @@ pub(in crate::func) const OPERATORS: &[Builtin] = &[
 ];
 
 /// Applies [`on_date`] to two arguments, of which the date is at `at`.
-fn date_and_time(args: &[Datum], at: usize) -> Result<Datum> {
-    args.get(at).zip(args.get(1 - at)).map_or(Ok(Datum::Null), |(date, time)| on_date(date, time))
+fn date_and_time(ctx: &EvalCtx<'_>, args: &[Datum], at: usize) -> Result<Datum> {
+    args.get(at)
+        .zip(args.get(1 - at))
+        .map_or(Ok(Datum::Null), |(date, time)| on_date(ctx, date, time))
 }

@@ -7,7 +7,7 @@ use crdb_value::datetime::{self, TS_INFINITY, TS_NEG_INFINITY, ZoneSyntax};
 use crdb_value::{Datum, Interval, Result, SqlError, SqlState, SqlType as S};
 use jiff::tz::TimeZone;
 
-use super::arithmetic::{checked, interval, is_infinite, micros_at, out_of_range};
+use super::arithmetic::{checked, days_in_micros, interval, is_infinite, micros_at, out_of_range};
 use crate::EvalCtx;
 use crate::func::builtin::t::{FLOAT, INT, INT4, INTERVAL, TEXT, TIMETZ, TS, TSTZ};
 use crate::func::builtin::{Builtin, float_at, int_at, invalid};
@@ -52,24 +52,30 @@ fn time(args: &[Datum]) -> Result<i64> {
     time.filter(|it| *it <= DAY).ok_or_else(|| field_error("time"))
 }
 
-fn local_timestamp(args: &[Datum]) -> Result<i64> {
+fn local_timestamp(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<i64> {
     let (days, time) = (date(args)?, time(args.get(3..).unwrap_or_default())?);
-    checked(i64::from(days).checked_mul(DAY).and_then(|it| it.checked_add(time)))
+    checked(ctx, days_in_micros(days) + i128::from(time))
 }
 
 fn make_timestamptz(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let local = local_timestamp(args)?;
+    let local = local_timestamp(ctx, args)?;
     let zone = args.get(6).map(|it| zone(ctx, it, ZoneSyntax::MakeTimestamp)).transpose()?;
     let utc = datetime::local_to_utc(zone.as_ref().unwrap_or(&ctx.env.format.zone), local);
-    checked(Some(utc)).map(Datum::TimestampTz)
+    checked(ctx, utc).map(Datum::TimestampTz)
 }
 
-fn make_interval(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+fn make_interval(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let [years, months, weeks, days, hours, minutes] =
         [0, 1, 2, 3, 4, 5].map(|at| int_at(args, at));
     let micros =
         micros_of(float_at(args, 6)).and_then(|it| it.checked_add(hours * HOUR + minutes * MINUTE));
-    interval(years * 12 + months, weeks * 7 + days, micros.ok_or_else(|| field_error("interval"))?)
+    let made = micros
+        .ok_or_else(|| field_error("interval"))
+        .and_then(|micros| interval(years * 12 + months, weeks * 7 + days, micros));
+    made.map_err(|error| match float_at(args, 6).is_finite() {
+        true => ctx.overflow_error("make_interval beyond the range of a field", error),
+        false => error,
+    })
 }
 
 fn from_epoch(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
@@ -80,7 +86,7 @@ fn from_epoch(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         f64::NEG_INFINITY => TS_NEG_INFINITY,
         seconds => {
             let since = micros_of(seconds - crdb_value::cast::int_to_float(epoch / SECOND));
-            checked(since.and_then(|it| it.checked_add(epoch)))?
+            checked(ctx, i128::from(since.ok_or_else(out_of_range)?) + i128::from(epoch))?
         }
     }))
 }
@@ -89,7 +95,11 @@ fn from_epoch(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 pub(super) fn zone(ctx: &EvalCtx<'_>, given: &Datum, syntax: ZoneSyntax) -> Result<TimeZone> {
     let zone = match given {
         Datum::Interval(Interval { months: 0, days: 0, micros }) => {
-            datetime::fixed_zone(micros / SECOND)
+            let zone = datetime::fixed_zone(micros / SECOND);
+            if zone.is_none() && ctx.has_postgres_ranges() {
+                return Err(SqlError::unsupported("a time zone of 26 hours or more"));
+            }
+            zone
         }
         Datum::Text(name) if ctx.is_postgres() || syntax != ZoneSyntax::AtTimeZone => {
             datetime::parse_zone_strict(name, syntax)
@@ -111,13 +121,13 @@ fn at_zone(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         Datum::Timestamp(_) if is_infinite(micros) => Datum::TimestampTz(micros),
         Datum::TimestampTz(_) => {
             let offset = i64::from(datetime::offset_seconds(&zone()?, micros)) * SECOND;
-            Datum::Timestamp(checked(micros.checked_add(offset))?)
+            Datum::Timestamp(checked(ctx, i128::from(micros) + i128::from(offset))?)
         }
         Datum::TimeTz(_, old) => {
             let new = datetime::offset_seconds(&zone()?, ctx.env.format.now_micros);
             Datum::TimeTz((micros + i64::from(new - old) * SECOND).rem_euclid(DAY), new)
         }
-        _ => Datum::TimestampTz(checked(Some(datetime::local_to_utc(&zone()?, micros)))?),
+        _ => Datum::TimestampTz(checked(ctx, datetime::local_to_utc(&zone()?, micros))?),
     })
 }
 
@@ -128,8 +138,8 @@ pub(super) const TABLE: &[Builtin] = &[
         .named(&["year", "month", "day"], &[]),
     Builtin::added("make_time", &[INT4, INT4, FLOAT], S::Time, |_, a| time(a).map(Datum::Time))
         .named(&["hour", "min", "sec"], &[]),
-    Builtin::new("make_timestamp", &[INT, INT, INT, INT, INT, FLOAT], S::Timestamp, |_, a| {
-        local_timestamp(a).map(Datum::Timestamp)
+    Builtin::new("make_timestamp", &[INT, INT, INT, INT, INT, FLOAT], S::Timestamp, |c, a| {
+        local_timestamp(c, a).map(Datum::Timestamp)
     })
     .named(TIMESTAMP_FIELDS, &[]),
     Builtin::added(

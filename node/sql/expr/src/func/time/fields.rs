@@ -7,7 +7,7 @@ use crdb_value::civil::{Civil, DAY, HOUR, MINUTE, SECOND, civil_from_days, days_
 use crdb_value::datetime::{self, DATE_INFINITY, DATE_NEG_INFINITY, Unit, ZoneSyntax};
 use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType as S};
 
-use super::arithmetic::{checked, is_infinite, micros_at};
+use super::arithmetic::{checked, days_in_micros, is_infinite, micros_at};
 use super::construct::zone;
 use crate::EvalCtx;
 use crate::func::builtin::t::{DATE, INTERVAL, TEXT, TIME, TIMETZ, TS, TSTZ};
@@ -164,7 +164,7 @@ fn field(ctx: &EvalCtx<'_>, args: &[Datum], has_time: bool) -> Result<Field> {
             (has_time || date_field(unit, 0).is_some()).then(infinite)
         }
         Some(Datum::Date(days)) if has_time => {
-            checked(Some(micros))?;
+            checked(ctx, days_in_micros(*days))?;
             date_field(unit, (*days).into()).or_else(|| time_field(unit, 0))
         }
         Some(Datum::Date(days)) => date_field(unit, (*days).into()),
@@ -198,7 +198,7 @@ fn date_part(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let is_of_day = matches!(args.get(1), Some(Datum::Time(_)));
     match args.get(1) {
         Some(Datum::Date(DATE_INFINITY | DATE_NEG_INFINITY)) => {}
-        Some(Datum::Date(_)) => checked(Some(micros_at(args, 1))).map(drop)?,
+        Some(Datum::Date(days)) => checked(ctx, days_in_micros(*days)).map(drop)?,
         // PostgreSQL adds the fields as floats, and so rounds after each.
         Some(Datum::Interval(it))
             if ctx.is_postgres() && datetime::unit(str_at(args, 0)) == Some(Unit::Epoch) =>
@@ -285,7 +285,7 @@ fn truncate(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let unsupported =
         || SqlError::unsupported(format!("truncating to the unit \"{}\"", str_at(args, 0)));
     let start = first_day(unit, local).ok_or_else(unsupported)? * DAY;
-    checked(Some(zone.map_or(start, |it| datetime::local_to_utc(it, start)))).map(typed)
+    checked(ctx, zone.map_or(start, |it| datetime::local_to_utc(it, start))).map(typed)
 }
 
 fn truncate_interval(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {

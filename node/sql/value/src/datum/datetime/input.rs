@@ -9,8 +9,8 @@ use super::iso;
 use super::keyword::Special;
 use super::lexer::{LexerOptions, Token, tokenize};
 use super::range::{
-    DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY, date_from_civil,
-    timestamp_from_civil,
+    DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY, check_supported_timestamp,
+    check_timestamp, date_from_civil, micros_from_civil,
 };
 use super::zone::{Zone, offset_at_civil, offset_seconds};
 use crate::datum::civil::{Civil, SECOND};
@@ -72,7 +72,11 @@ pub fn parse_timestamp(
         },
     };
     let east = zone.map_or(0, |session_zone| offset(local, given_zone, session_zone));
-    timestamp_from_civil(local, east).ok_or_else(|| out_of_range("timestamp", text))
+    let micros = micros_from_civil(local, east);
+    if context.strict {
+        check_supported_timestamp(micros)?;
+    }
+    micros.try_into().ok().and_then(check_timestamp).ok_or_else(|| out_of_range("timestamp", text))
 }
 
 /// Decodes a timestamp. With a zone, `now` is exactly `utc_now`, whatever `local_now` is.

@@ -36,7 +36,10 @@ pub(crate) use input::parse_time;
 pub use input::{parse_date, parse_time_with_zone, parse_timestamp};
 pub use output::offset_text;
 pub(crate) use output::{format_date, format_time, format_timestamp};
-pub use range::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY, check_timestamp};
+pub use range::{
+    DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY, check_supported_timestamp,
+    check_timestamp,
+};
 pub use unit::{Unit, unit};
 pub use zone::{
     fixed_zone, is_daylight_saving, local_to_utc, named_zones, offset_seconds, zone_abbreviation,

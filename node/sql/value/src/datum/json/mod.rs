@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::fmt::Write as _;
 
-pub use parse::{parse, parse_stored};
+pub use parse::{parse, parse_stored, parse_under};
 
 use super::Decimal;
 use crate::error::{Result, SqlError, SqlState};

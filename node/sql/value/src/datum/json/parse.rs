@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use super::{Json, MAX_DEPTH, too_deep};
 use crate::datum::Decimal;
 use crate::error::{Result, SqlError, SqlState};
+use crate::semantics::Semantics;
 
 /// The maximum number of zeros that an input's exponents may expand to, beyond the input's length.
 /// Otherwise each 8-byte `1e131000` would take 131 kB.
@@ -15,18 +16,26 @@ const MAX_ZEROS: usize = 1 << 20;
 
 /// Parses a client's text. The last of duplicate keys wins.
 pub fn parse(text: &str) -> Result<Json> {
-    Parser { rest: text, allows_nul: false, zeros_left: MAX_ZEROS + text.len() }.document()
+    parse_under(text, Semantics::Cockroach)
+}
+
+/// Like [`parse`], with the range of numbers of some semantics.
+pub fn parse_under(text: &str, semantics: Semantics) -> Result<Json> {
+    Parser { rest: text, allows_nul: false, zeros_left: MAX_ZEROS + text.len(), semantics }
+        .document()
 }
 
 /// Parses stored text, which may predate the limits on input.
 pub fn parse_stored(text: &str) -> Result<Json> {
-    Parser { rest: text, allows_nul: true, zeros_left: usize::MAX }.document()
+    let semantics = Semantics::Cockroach;
+    Parser { rest: text, allows_nul: true, zeros_left: usize::MAX, semantics }.document()
 }
 
 struct Parser<'a> {
     rest: &'a str,
     allows_nul: bool,
     zeros_left: usize,
+    semantics: Semantics,
 }
 
 impl Parser<'_> {
@@ -92,7 +101,7 @@ impl Parser<'_> {
     fn number(&mut self) -> Result<Decimal> {
         let (token, exponent, rest) =
             split_number(self.rest).ok_or_else(|| self.expected("a number"))?;
-        let number = Decimal::parse(token)?;
+        let number = Decimal::parse_under(token, self.semantics)?;
         let left = exponent.parse().ok().and_then(|zeros| self.zeros_left.checked_sub(zeros));
         self.zeros_left = left.ok_or_else(|| {
             SqlError::new(SqlState::PROGRAM_LIMIT, "the exponents of a JSON value are too large")
