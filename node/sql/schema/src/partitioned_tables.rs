@@ -414,7 +414,8 @@ impl SchemaChanger {
         for action in actions.chunks(1) {
             Box::pin(self.run_actions(statement, &table, action)).await?;
         }
-        let drop = ast::DropIndex { names: Vec::new(), if_exists: false, behavior };
+        let drop =
+            ast::DropIndex { concurrently: false, names: Vec::new(), if_exists: false, behavior };
         for index in &partition.elements.indexes {
             if !index.is_constraint && dropped.contains(&index.oid) {
                 Box::pin(self.drop_index(

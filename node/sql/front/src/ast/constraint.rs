@@ -128,9 +128,11 @@ pub enum ConstraintTiming {
     InitiallyDeferred,
 }
 
-/// CREATE INDEX. `CONCURRENTLY` is accepted and not recorded, because every index is built online.
+/// CREATE INDEX.
 #[derive(Clone, Debug)]
 pub struct CreateIndex {
+    /// `CONCURRENTLY`. It is not printed, because every index is built online.
+    pub concurrently: bool,
     /// The table.
     pub table: ObjectName,
     /// `ONLY`, which leaves out the partitions of a partitioned table.
@@ -144,6 +146,8 @@ pub struct CreateIndex {
 /// DROP INDEX.
 #[derive(Clone, Debug)]
 pub struct DropIndex {
+    /// `CONCURRENTLY`. It is not printed, because every index is dropped online.
+    pub concurrently: bool,
     /// The indexes. Without `@`, the field `table` holds the possibly qualified name of the index.
     pub names: Vec<TableOrIndex>,
     /// `IF EXISTS`.

@@ -28,7 +28,7 @@ pub(super) fn create_index(
     kind: IndexKind,
     pos: Pos,
 ) -> Result<Statement> {
-    cursor.eat_word("CONCURRENTLY");
+    let concurrently = cursor.eat_word("CONCURRENTLY");
     let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
     let is_named = if_not_exists || cursor.peek_word().as_deref() != Some("ON");
     let name = if is_named { Some(cursor.ident()?) } else { None };
@@ -43,15 +43,26 @@ pub(super) fn create_index(
         }
     }
     let index = definition(cursor, name, kind, pos)?;
-    Ok(Statement::CreateIndex(Box::new(CreateIndex { table, only, if_not_exists, index })))
+    Ok(Statement::CreateIndex(Box::new(CreateIndex {
+        concurrently,
+        table,
+        only,
+        if_not_exists,
+        index,
+    })))
 }
 
 /// Parses the rest of a statement after `DROP INDEX`.
 pub(super) fn drop_index(cursor: &mut Cursor<'_>) -> Result<Statement> {
-    cursor.eat_word("CONCURRENTLY");
+    let concurrently = cursor.eat_word("CONCURRENTLY");
     let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
     let names = cursor.comma_separated(Cursor::table_or_index)?;
-    Ok(Statement::DropIndex(DropIndex { names, if_exists, behavior: cursor.drop_behavior() }))
+    Ok(Statement::DropIndex(DropIndex {
+        concurrently,
+        names,
+        if_exists,
+        behavior: cursor.drop_behavior(),
+    }))
 }
 
 /// Parses the rest of an index in CREATE TABLE after `[UNIQUE] INDEX`.

@@ -4,7 +4,8 @@ use std::num::IntErrorKind;
 
 use super::cursor::Cursor;
 use super::escape::{unescape, unescape_unicode};
-use crate::ast::{Expr, Literal, Pos};
+use super::types::built_in;
+use crate::ast::{Expr, Literal, Pos, TypeModifiers};
 use crate::error::{ParseError, ParseErrorKind, Result};
 use crate::lexer::Token;
 
@@ -22,6 +23,14 @@ impl Cursor<'_> {
         let literal = match self.peek_nth(0) {
             Token::Placeholder => return Ok(Expr::Placeholder(self.placeholder()?, pos)),
             Token::Number => Literal::Number(self.number()?),
+            Token::String if self.is_postgres() && self.lexeme(0).text.starts_with(['N', 'n']) => {
+                let expr = Box::new(Expr::Literal(Literal::String(self.string()?), pos));
+                return Ok(Expr::Cast {
+                    expr,
+                    ty: built_in("bpchar", TypeModifiers::None, pos),
+                    pos,
+                });
+            }
             Token::String => Literal::String(self.string()?),
             Token::BinaryString if self.is_postgres() => bit_string(self.next(), pos)?,
             Token::BinaryString => binary_string(self.next(), pos)?,

@@ -101,6 +101,10 @@ impl Cursor<'_> {
             "TEXT" | "STRING" => "text",
             "VARCHAR" => "varchar",
             "CHAR" | "CHARACTER" => "bpchar",
+            "NCHAR" if self.is_postgres() => "bpchar",
+            "NATIONAL" if self.is_postgres() && self.lexeme(1).is_any(&["CHAR", "CHARACTER"]) => {
+                "bpchar"
+            }
             "BYTEA" | "BYTES" | "BLOB" => "bytea",
             "BIT" => "bit",
             "UUID" => "uuid",
@@ -121,6 +125,7 @@ impl Cursor<'_> {
         use TypeModifiers::Length;
         let Some(name) = self.type_keyword() else { return Ok(None) };
         let (pos, is_float) = (self.pos(), self.at_word("FLOAT"));
+        self.eat_word("NATIONAL");
         if !self.eat_words(&["DOUBLE", "PRECISION"]) {
             self.next();
         }
@@ -210,7 +215,7 @@ impl Cursor<'_> {
     }
 }
 
-fn built_in(name: &str, modifiers: TypeModifiers, pos: Pos) -> TypeName {
+pub(super) fn built_in(name: &str, modifiers: TypeModifiers, pos: Pos) -> TypeName {
     let name = ObjectName::unqualified(Ident { pos, ..Ident::synthetic(name) });
     TypeName { name, modifiers, array_depth: 0, pos }
 }
