@@ -48,6 +48,9 @@ pub struct DialectRules {
     /// Whether row locks have PostgreSQL's four strengths, TRUNCATE locks its tables, and
     /// `pg_locks` lists advisory locks.
     pub has_postgres_locks: bool,
+    /// Whether statements fail that PostgreSQL refuses although they could run, as VACUUM in a
+    /// transaction, and foreign keys act only where they would there.
+    pub has_postgres_restrictions: bool,
     /// The session variables that have another default.
     pub defaults: &'static [(&'static str, &'static str)],
 }
@@ -66,6 +69,7 @@ const COCKROACHDB: DialectRules = DialectRules {
     has_postgres_values: false,
     has_json_type: false,
     has_postgres_locks: false,
+    has_postgres_restrictions: false,
     defaults: &[],
 };
 
@@ -88,6 +92,7 @@ const POSTGRESQL_15: DialectRules = DialectRules {
     has_postgres_values: true,
     has_json_type: true,
     has_postgres_locks: true,
+    has_postgres_restrictions: true,
     defaults: &[
         ("autocommit_before_ddl", "off"),
         ("default_transaction_isolation", "read committed"),

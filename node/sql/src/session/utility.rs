@@ -63,6 +63,7 @@ impl Session {
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
         let statement = &parsed.statement;
+        self.check_outside_transaction(statement)?;
         Box::pin(self.authorize(statement)).await?;
         if let Some(what) = schema_change(statement) {
             self.before_schema_change(what, statement, cancel).await?;
@@ -72,6 +73,22 @@ impl Session {
             return self.end_schema_change(changed);
         }
         self.run_utility(parsed, params, cancel).await
+    }
+
+    /// Fails for a statement that the dialect does not allow inside a transaction block.
+    fn check_outside_transaction(&self, statement: &Statement) -> Result<()> {
+        let what = match statement {
+            Statement::Maintenance(ast::Maintenance::Vacuum) => "VACUUM",
+            Statement::CreateIndex(it) if it.concurrently => "CREATE INDEX CONCURRENTLY",
+            Statement::DropIndex(it) if it.concurrently => "DROP INDEX CONCURRENTLY",
+            _ => return Ok(()),
+        };
+        let is_restricted = self.info.env.dialect.rules().has_postgres_restrictions;
+        if !is_restricted || !self.txn.as_ref().is_some_and(|open| open.explicit) {
+            return Ok(());
+        }
+        let message = format!("{what} cannot run inside a transaction block");
+        Err(SqlError::new(SqlState::ACTIVE_TRANSACTION, message))
     }
 
     async fn run_utility(

@@ -19,7 +19,7 @@ use crdb_keys::Key;
 use crdb_sql_catalog::elements::KeyAction;
 use crdb_sql_catalog::encoding::{encode_row_key, format_values};
 use crdb_sql_catalog::regions::Locality;
-use crdb_sql_expr::{SlotRows, SlotValue};
+use crdb_sql_expr::{SlotRows, SlotValue, is_identical};
 use crdb_sql_plan::physical::{
     ForeignKeyPlan, KeyProbe, LockWait, RowLock, Scan, TableRules, WriteRules,
 };
@@ -295,7 +295,28 @@ impl KeyChecks {
     }
 }
 
-fn violation_error(key: &ForeignKeyPlan, message: String, detail: String) -> SqlError {
+/// Whether PostgreSQL would neither check foreign keys nor run their actions. Here they always hold.
+fn acts_as_replica(ctx: &ExecCtx<'_>) -> bool {
+    let env = &ctx.info.env;
+    env.dialect.rules().has_postgres_restrictions
+        && env.vars.get("session_replication_role").is_ok_and(|it| it == "replica")
+}
+
+fn replica_error(key: &ForeignKeyPlan) -> SqlError {
+    let name = &key.desc.name;
+    SqlError::unsupported(format!("bypassing the foreign key \"{name}\""))
+        .with_hint("Foreign keys also hold with session_replication_role = replica.")
+}
+
+fn violation_error(
+    ctx: &ExecCtx<'_>,
+    key: &ForeignKeyPlan,
+    message: String,
+    detail: String,
+) -> SqlError {
+    if acts_as_replica(ctx) {
+        return replica_error(key);
+    }
     let error = SqlError::new(SqlState::FOREIGN_KEY_VIOLATION, message);
     error.with_detail(detail).with_table(&key.child.scan.table.name).with_constraint(&key.desc.name)
 }
@@ -317,6 +338,7 @@ pub(super) fn orphan_error(ctx: &ExecCtx<'_>, key: &ForeignKeyPlan, value: &[Dat
         }
     };
     violation_error(
+        ctx,
         key,
         format!("insert or update on table \"{child}\" violates foreign key constraint \"{name}\""),
         detail,
@@ -327,6 +349,7 @@ fn still_referenced_error(ctx: &ExecCtx<'_>, key: &ForeignKeyPlan, value: &[Datu
     let (name, child, parent) =
         (&key.desc.name, &key.child.scan.table.name, &key.parent.scan.table.name);
     violation_error(
+        ctx,
         key,
         format!(
             "update or delete on table \"{parent}\" violates foreign key constraint \"{name}\" on table \"{child}\""
@@ -376,12 +399,20 @@ pub(super) async fn queue_key_work(
         for reference in &rules.references {
             let (key, Some(old)) = (&reference.key, change.old) else { break };
             let (old, new) = (key.parent.value(old), change.new.map(|new| key.parent.value(new)));
-            if old.iter().any(Datum::is_null) || new.as_ref() == Some(&old) {
+            // PostgreSQL also acts on a new key that only equals the old one, as 1.00 equals 1.0.
+            let is_exact = reference.on_update != KeyAction::NoAction
+                && ctx.info.env.dialect.rules().has_postgres_values;
+            let is_kept = |new: &Row| match is_exact {
+                true => new.iter().zip(&old).all(|(a, b)| is_identical(a, b)),
+                false => *new == old,
+            };
+            if old.iter().any(Datum::is_null) || new.as_ref().is_some_and(is_kept) {
                 continue;
             }
             match if new.is_some() { reference.on_update } else { reference.on_delete } {
                 KeyAction::NoAction => ctx.foreign_keys.add_check(key, KeyEvent::Removed, old),
                 KeyAction::Restrict => ctx.foreign_keys.add_check(key, KeyEvent::Restricted, old),
+                _ if !rules.truncates && acts_as_replica(ctx) => return Err(replica_error(key)),
                 _ => ctx.foreign_keys.add_action(reference, old, new),
             }
         }

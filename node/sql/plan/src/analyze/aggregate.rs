@@ -33,8 +33,31 @@ impl Analyzer<'_> {
         let result = self.aggregate_inner(scope, call, name, clause);
         self.in_aggregate = false;
         let (result, keys) = result?;
-        let result = self.assign_to_query(result, name, clause)?;
+        let empty = self.empty_percentile(&result.expr)?;
+        let mut result = self.assign_to_query(result, name, clause)?;
+        if let Some(empty) = empty {
+            result.expr = Raw::Coalesce(vec![result.expr, empty]);
+        }
         Ok(keys_to_values(keys, result))
+    }
+
+    /// Returns the result for no rows of a percentile whose fraction may be invalid. The
+    /// accumulator only gets the fraction with a row.
+    fn empty_percentile(&mut self, call: &Raw) -> Result<Option<Raw>> {
+        let Raw::Unplanned(Unplanned::Aggregate(aggregate), operands) = call else {
+            return Ok(None);
+        };
+        let (AggKind::PercentileCont | AggKind::PercentileDisc, Some(fraction)) =
+            (aggregate.kind, operands.get(1))
+        else {
+            return Ok(None);
+        };
+        Ok(match fraction {
+            Raw::Const(Datum::Float(0.0..=1.0) | Datum::Array(_) | Datum::Null) => None,
+            _ => {
+                Some(Raw::Call(FuncRef::new(&agg::EMPTY_PERCENTILE), vec![self.copy_of(fraction)?]))
+            }
+        })
     }
 
     /// Returns the value of an aggregate, which is a column if it belongs to an outer query.
@@ -117,6 +140,9 @@ impl Analyzer<'_> {
     ) -> Result<(Aggregate, Vec<Typed>)> {
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         let resolved = agg::resolve(name, &types, self.dialect)?;
+        if name == "count" || name.ends_with("object_agg") {
+            args.iter().try_for_each(|it| self.check_determined(it))?;
+        }
         if resolved.is_added {
             self.gate(name)?;
         }
@@ -140,6 +166,9 @@ impl Analyzer<'_> {
             let message = format!("WITHIN GROUP is required for ordered-set aggregate {name}");
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
         }
+        for arg in args.iter().filter(|_| call.distinct) {
+            self.check_fields_comparable(arg.spec)?;
+        }
         let given: Vec<Raw> = args.iter().map(|arg| arg.expr.clone()).collect();
         let (mut aggregate, args) = self.resolve_aggregate(name, args)?;
         aggregate.distinct = call.distinct;
@@ -155,6 +184,7 @@ impl Analyzer<'_> {
                 )
                 .with_position(key.expr.pos().0));
             }
+            self.check_fields_comparable(typed.spec)?;
             aggregate.order.push(self.key_order(key, typed.ty())?);
             operands.push(ordered(self.order_keys(typed.collation, typed.ty())?, typed.expr));
         }

@@ -4,13 +4,13 @@ use crdb_sql_catalog::extension::AvailableExtension;
 use crdb_sql_expr::func::overload::NoOverload;
 use crdb_sql_expr::func::syntax::SPREAD;
 use crdb_sql_expr::func::{
-    Builtin, Call, Origin, Resolved, Ret, Source, agg, call_error, op, procs, resolve,
+    Arg, Builtin, Call, Origin, Resolved, Ret, Source, agg, call_error, op, procs, resolve,
     superseded_by,
 };
 use crdb_sql_expr::{Binding, FuncRef, SrfKind, srf_not_allowed};
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
-use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Fields, Result, Semantics, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::collate::Operands;
@@ -102,6 +102,7 @@ impl Analyzer<'_> {
             "crdb_internal.execute" => return self.execute_call(args),
             "if" => return self.if_function(args),
             "pg_typeof" => {
+                args.iter().try_for_each(|it| self.check_determined(it))?;
                 let ty = args.first().map_or(SqlType::Unknown, Typed::ty);
                 let shown = Raw::Const(Datum::Oid(ty.oid()));
                 let Some(arg) = args.into_iter().next().filter(|arg| !is_plain(&arg.expr)) else {
@@ -122,6 +123,11 @@ impl Analyzer<'_> {
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         if self.has_postgres_overloads() && matches!(name, "greatest" | "least") {
             common_type(&name.to_uppercase(), &types, self.semantics())?;
+            let specs = Vec::from_iter(args.iter().map(|it| it.spec));
+            specs.iter().try_for_each(|it| self.check_fields_comparable(*it))?;
+            let call =
+                self.bind_call(resolve(self.plain_call(name, &types))?, args, (false, None))?;
+            return Ok(Typed { spec: self.common_spec(call.ty(), &specs), ..call });
         }
         if let Some((function, takes, result)) = blocking_function(name, args.len()) {
             self.volatile = true;
@@ -184,6 +190,9 @@ impl Analyzer<'_> {
                 }
             };
             let arg = arg.ok_or_else(|| SqlError::internal("an argument is used twice"))?;
+            if entry.args.get(operands.len()).or(entry.args.last()) == Some(&Arg::Any) {
+                self.check_determined(&arg)?;
+            }
             operands.push(self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment)?);
         }
         if entry.name == "regexp_replace"
@@ -195,7 +204,14 @@ impl Analyzer<'_> {
         let fields = result_fields(entry, defined)?;
         let spec = fields.as_ref().map_or(TypeSpec::plain(result), |it| self.record_type(it));
         let types = resolved.args.iter().map(|(_, ty)| *ty).collect();
-        let binding = Binding { args: types, result, fields, semantics: self.semantics() };
+        let semantics = match (entry.name, operands.last()) {
+            // The dialects agree on any other count, and so share indexes and scan programs.
+            ("right", Some(Raw::Const(Datum::Int(count)))) if *count != i64::from(i32::MIN) => {
+                Semantics::default()
+            }
+            _ => self.semantics(),
+        };
+        let binding = Binding { args: types, result, fields, semantics };
         let call = if is_variadic && entry.variadic {
             operands.insert(0, Raw::Const(Datum::Oid(procs::oid_of_overload(entry))));
             Raw::Call(FuncRef::bound(&SPREAD, binding), operands)
@@ -271,6 +287,7 @@ impl Analyzer<'_> {
         let mut shared = SharedOperands::default();
         // As in PostgreSQL, a `varchar` that is compared as text returns text.
         let ty = match (l.ty(), r.ty()) {
+            (left, right) if let Some(ty) = self.converted_left_operand(left, right) => ty,
             (SqlType::Varchar, SqlType::Bpchar) => SqlType::Varchar,
             (SqlType::Unknown, ty) if ty != SqlType::Unknown && self.has_postgres_overloads() => ty,
             (SqlType::Varchar | SqlType::Unknown, _) => SqlType::Text,
@@ -279,12 +296,27 @@ impl Analyzer<'_> {
             }
             (ty, _) => ty,
         };
-        let l = shared.add(l);
+        let (spec, l) = (self.common_spec(ty, &[l.spec]), shared.add(l));
         let (left, right) = self.coerce_for_comparison(l.clone(), r, "=", ast::Pos::UNKNOWN)?;
         let value = self.coerce_implicit(l, ty)?;
         let equal = Raw::Compare(crdb_sql_expr::CmpOp::Eq, Box::new(left), Box::new(right));
         let branches = vec![(equal, Raw::Const(Datum::Null))];
-        Ok(Typed::new(shared.around(Raw::Case { branches, otherwise: Box::new(value) }), ty))
+        Ok(Typed::of(shared.around(Raw::Case { branches, otherwise: Box::new(value) }), spec))
+    }
+
+    /// Returns the type to which PostgreSQL's `=` casts its left operand, for the types other than
+    /// integers that it casts.
+    fn converted_left_operand(&self, left: SqlType, right: SqlType) -> Option<SqlType> {
+        use SqlType as T;
+        let ty = match (left, right) {
+            (T::Varchar, T::Bpchar) | (T::Bpchar, T::Text) => right,
+            (T::Bit, T::Varbit) | (T::Time, T::TimeTz | T::Interval) => right,
+            (T::Numeric, T::Float4 | T::Float8) => T::Float8,
+            (T::Cidr, _) => T::Inet,
+            (T::Unknown, T::Varchar) => T::Text,
+            _ => return None,
+        };
+        self.has_postgres_overloads().then_some(ty)
     }
 
     fn if_function(&mut self, args: Vec<Typed>) -> Result<Typed> {

@@ -19,6 +19,7 @@ use super::names::generated_name;
 use super::raw::{Raw, Unplanned};
 use super::scope::{Clause, Scope};
 use super::sequence::new_sequence;
+use super::time_literals::with_fixed_times;
 
 /// Whether a type is a `reg` type such as `regclass`. A stored value would not track its object.
 fn is_reg_type(ty: SqlType) -> bool {
@@ -192,6 +193,7 @@ pub(super) fn set_default(
 ) -> Result<()> {
     (column.default, column.sequences) = (None, Vec::new());
     let Some(e) = default else { return Ok(()) };
+    let e = &with_fixed_times(info, snapshot, (Scope::default(), column.spec), e)?;
     let mark = dialect_mark::split(&with_mark(info, e.clone()))
         .0
         .filter(|it| it.rules().has_postgres_overloads);

@@ -42,6 +42,7 @@ impl Analyzer<'_> {
                 self.fields(it.clone())
                     .map(|all| all.iter().map(|(_, it)| it.ty()).collect::<Vec<_>>())
             };
+            self.check_fields_comparable(l.spec)?;
             if types(&l)? != types(&r)? {
                 return Err(SqlError::unsupported("comparing records whose fields differ in type")
                     .with_position(pos.0));
@@ -54,9 +55,21 @@ impl Analyzer<'_> {
         let left = self.coerce(l, TypeSpec::plain(ty), CastContext::Assignment);
         let right = self.coerce(r, TypeSpec::plain(ty), CastContext::Assignment);
         match (left, right) {
-            (Ok(l), Ok(r)) => Ok((l, r)),
+            (Ok(l), Ok(r)) => Ok((self.compared(l, (lt, ty)), self.compared(r, (rt, ty)))),
             (Err(e), _) | (_, Err(e)) => Err(e.with_position(pos.0)),
         }
+    }
+
+    /// Completes an operand of a comparison that was coerced from one type to another. As in
+    /// PostgreSQL, a date can then be compared with a timestamp although it is later than all.
+    pub(super) fn compared(&self, mut operand: Raw, (from, to): (SqlType, SqlType)) -> Raw {
+        if let Raw::Cast { semantics, .. } = &mut operand
+            && from.element() == SqlType::Date
+            && matches!(to.element(), SqlType::Timestamp | SqlType::TimestampTz)
+        {
+            *semantics = self.semantics();
+        }
+        operand
     }
 
     /// Types a literal or a `varchar` as `char(n)` if the other operand is one, so that trailing
@@ -90,8 +103,15 @@ impl Analyzer<'_> {
         match (left, right) {
             (Array(_), Array(_)) if self.has_postgres_overloads() && left != right => None,
             (Time, Interval) | (Interval, Time) if self.has_postgres_overloads() => Some(Interval),
-            _ => op::comparison_type(left, right),
+            _ => op::comparison_type(left, right).map(|ty| self.literal_type(ty, [left, right])),
         }
+    }
+
+    /// Returns the type that an untyped one of two `operands` gets when they are compared as `ty`.
+    /// PostgreSQL has no operators of `varchar`.
+    pub(super) fn literal_type(&self, ty: SqlType, operands: [SqlType; 2]) -> SqlType {
+        let is_text = ty == SqlType::Varchar && operands.contains(&SqlType::Unknown);
+        if is_text && self.has_postgres_overloads() { SqlType::Text } else { ty }
     }
 
     /// Analyzes a comparison of two rows, each a constructor or, beside one, a subquery. Returns
@@ -279,12 +299,17 @@ impl Analyzer<'_> {
         };
         items = items.into_iter().map(|i| self.coerce_to_char(i, others)).collect::<Result<_>>()?;
         ty = op::comparison_type(ty, SqlType::Unknown).unwrap_or(ty);
+        if let [only] = items.as_slice() {
+            ty = self.literal_type(ty, [others, only.ty()]);
+        }
         let to = TypeSpec::plain(ty);
         let expr = self.coerce(value, to, CastContext::Assignment)?;
-        let list = items
-            .into_iter()
-            .map(|item| self.coerce(item, to, CastContext::Assignment))
-            .collect::<Result<_>>()?;
+        let (expr, mut list) = (self.compared(expr, (others, ty)), Vec::new());
+        for item in items {
+            let (from, item) = (item.ty(), self.coerce(item, to, CastContext::Assignment)?);
+            // Two dates beyond the range of timestamps would be equal.
+            list.push(if from == others { item } else { self.compared(item, (from, ty)) });
+        }
         Ok(Raw::InList { expr: Box::new(expr), list, negated })
     }
 }

@@ -87,6 +87,7 @@ impl Analyzer<'_> {
         let collation = Operands::of(members.iter().map(|it| &it.1)).input(SqlType::Record);
         let collations = Vec::from_iter(members.iter().map(|it| it.1.collation.of_output()));
         for (name, mut value) in members {
+            self.check_determined(&value)?;
             if value.ty() == SqlType::Unknown {
                 value = Typed::new(self.coerce_implicit(value, SqlType::Text)?, SqlType::Text);
             }

@@ -7,7 +7,8 @@ use crdb_sql_catalog::elements::{Check, ForeignKey, IndexState, KeyAction, Valid
 use crdb_sql_catalog::{Access, CatalogData, DescState, OnCommit, TableDesc, undefined_table};
 use crdb_sql_expr::Expr;
 use crdb_sqlfront::ast;
-use crdb_value::{Result, SqlError, SqlState, SqlType};
+use crdb_value::cast::CastContext;
+use crdb_value::{Result, Semantics, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::context::AnalysisContext;
@@ -16,6 +17,8 @@ use super::enums::with_qualified_types;
 use super::index::add_index;
 use super::names::{column_id, display_name, generated_name, object_name};
 use super::raw::{Unplanned, lower};
+use super::scope::stored_scope;
+use super::time_literals::with_fixed_times;
 
 impl Analyzer<'_> {
     /// Analyzes the condition of a CHECK constraint over the row of `table`.
@@ -52,6 +55,8 @@ pub fn add_constraint(
         ast::TableConstraint::PrimaryKey { .. } => {}
         ast::TableConstraint::Index(def) => add_index(info, catalog, table, def, state)?,
         ast::TableConstraint::Check { name, expr, .. } => {
+            let row = (stored_scope(&Arc::new(table.clone())), TypeSpec::plain(SqlType::Bool));
+            let expr = &with_fixed_times(info, catalog, row, expr)?;
             let expr = &with_mark(info, with_qualified_types(info, catalog, table.database, expr)?);
             let condition = Analyzer::new(info, catalog, Vec::new()).check_condition(
                 &Arc::new(table.clone()),
@@ -228,9 +233,31 @@ fn foreign_key(
         on_update: action(def.on_update),
         ..ForeignKey::default()
     };
+    if info.env.dialect.rules().has_postgres_overloads {
+        refuse_converted_keys(table, parent, &key)?;
+    }
     check_key_types(table, parent, &key)?;
     check_generated_columns(table, &key)?;
     Ok(key.with_timing(def.timing))
+}
+
+/// Fails with 0A000 for a foreign key that PostgreSQL would check by converting its values.
+fn refuse_converted_keys(child: &TableDesc, parent: &TableDesc, key: &ForeignKey) -> Result<()> {
+    use SqlType::{Cidr, Date, Inet, Timestamp, TimestampTz};
+    let ty = |table: &TableDesc, id: &u32| Some(table.column_with_id(*id)?.spec.ty);
+    let pairs = key.columns.iter().zip(&key.parent_columns);
+    for (own, other) in pairs.filter_map(|(own, other)| ty(child, own).zip(ty(parent, other))) {
+        let is_valid = Semantics::Postgres.cast_context(own, other) == Some(CastContext::Implicit)
+            && !matches!(own, SqlType::Array(_))
+            || own.is_float() && other.is_float()
+            || (own, other) == (Inet, Cidr)
+            || [own, other].iter().all(|it| matches!(it, Date | Timestamp | TimestampTz));
+        if is_valid && !have_same_keys(own, other) {
+            return Err(SqlError::unsupported(format!("a foreign key from {own} to {other}"))
+                .with_hint("Give both columns the same type."));
+        }
+    }
+    Ok(())
 }
 
 /// Fails unless the columns on both sides of a foreign key can be compared.

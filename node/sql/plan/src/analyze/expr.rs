@@ -1,9 +1,10 @@
 //! Analysis of scalar expressions: name resolution, typing and constant folding.
 
+use crdb_settings::Dialect;
 use crdb_sql_catalog::dialect_mark;
 use crdb_sql_expr::func::syntax::{ILIKE, LIKE, SIMILAR};
 use crdb_sql_expr::func::{collate, integer_type};
-use crdb_sql_expr::{Binding, CmpOp, FuncRef, srf_not_allowed};
+use crdb_sql_expr::{Binding, CmpOp, FuncRef, semantics_of, srf_not_allowed};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
 use crdb_value::cast::{CastContext, check_int};
@@ -69,7 +70,7 @@ impl Analyzer<'_> {
     fn expr_inner(&mut self, scope: &mut Scope, e: &ast::Expr, clause: Clause) -> Result<Typed> {
         match e {
             ast::Expr::Literal(literal, pos) => {
-                let typed = literal_value(literal, *pos, integer_type(self.dialect))?;
+                let typed = literal_value(literal, *pos, self.dialect)?;
                 self.bind(|it| it.add_literal(&typed.expr, *pos));
                 Ok(typed)
             }
@@ -304,7 +305,7 @@ impl Analyzer<'_> {
         }
         // The smallest int8 is in range only when parsed together with its sign.
         if let (UnaryOp::Minus, ast::Expr::Literal(Literal::Number(digits), _)) = (op, e) {
-            return number_literal(&format!("-{digits}"), pos, integer_type(self.dialect));
+            return number_literal(&format!("-{digits}"), pos, self.dialect);
         }
         let typed = self.expr(scope, e, clause)?;
         self.prefix_operator(op, typed, pos)
@@ -345,6 +346,7 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         if test == ast::IsTest::Null {
             let typed = self.expr(scope, e, clause)?;
+            self.check_determined(&typed)?;
             let expr = if typed.ty() == SqlType::Unknown {
                 self.coerce_implicit(typed, SqlType::Text)?
             } else {
@@ -453,22 +455,24 @@ impl Analyzer<'_> {
     }
 }
 
-/// Reads a number. A whole one has the type `integer` if it fits.
-fn number_literal(digits: &str, pos: ast::Pos, integer: SqlType) -> Result<Typed> {
+/// Reads a number. A whole one has the dialect's integer type if it fits.
+fn number_literal(digits: &str, pos: ast::Pos, dialect: Dialect) -> Result<Typed> {
+    let integer = integer_type(dialect);
     let whole = digits.bytes().all(|b| b.is_ascii_digit() || b == b'-');
     if let (true, Ok(value)) = (whole, digits.parse::<i64>()) {
         let ty = if check_int(value, integer).is_ok() { integer } else { SqlType::Int8 };
         return Ok(Typed::new(Raw::Const(Datum::Int(value)), ty));
     }
-    let value = Decimal::parse(digits).map_err(|e| e.with_position(pos.0))?;
+    let value =
+        Decimal::parse_under(digits, semantics_of(dialect)).map_err(|e| e.with_position(pos.0))?;
     Ok(Typed::new(Raw::Const(Datum::decimal(value)), SqlType::Numeric))
 }
 
-fn literal_value(literal: &Literal, pos: ast::Pos, integer: SqlType) -> Result<Typed> {
+fn literal_value(literal: &Literal, pos: ast::Pos, dialect: Dialect) -> Result<Typed> {
     Ok(match literal {
         Literal::Null => Typed::new(Raw::Const(Datum::Null), SqlType::Unknown),
         Literal::Bool(b) => boolean(Raw::Const(Datum::Bool(*b))),
-        Literal::Number(digits) => number_literal(digits, pos, integer)?,
+        Literal::Number(digits) => number_literal(digits, pos, dialect)?,
         Literal::String(s) => Typed::new(Raw::Const(Datum::text(s.as_str())), SqlType::Unknown),
         Literal::Bytes(b) => {
             Typed::new(Raw::Const(Datum::Bytes(b.as_slice().into())), SqlType::Bytea)

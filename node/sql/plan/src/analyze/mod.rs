@@ -54,6 +54,7 @@ mod planning;
 mod query;
 mod raw;
 mod recursion;
+mod restrictions;
 mod routing;
 mod row_security;
 mod rules;
@@ -65,6 +66,7 @@ mod srf;
 mod subquery;
 mod table;
 mod table_source;
+mod time_literals;
 mod types;
 mod utility;
 mod version_gate;
@@ -178,6 +180,8 @@ pub(crate) struct Analyzer<'a> {
     operands: Operands,
     /// Whether the arguments of an aggregate are being analyzed.
     in_aggregate: bool,
+    /// The name of the column of the scalar subquery that was analyzed last.
+    subquery_column: Option<String>,
     /// The number of subexpressions that were analyzed, and of those in windows.
     terms: usize,
     window_terms: usize,
@@ -248,6 +252,7 @@ impl<'a> Analyzer<'a> {
             field_collations: BTreeMap::new(),
             operands: Operands::NONE,
             in_aggregate: false,
+            subquery_column: None,
             terms: 0,
             window_terms: 0,
             columns: 0,
@@ -297,14 +302,7 @@ pub fn analyze(
         .params
         .iter()
         .enumerate()
-        .map(|(i, ty)| {
-            ty.ok_or_else(|| {
-                SqlError::new(
-                    SqlState::INDETERMINATE_DATATYPE,
-                    format!("could not determine data type of parameter ${}", i + 1),
-                )
-            })
-        })
+        .map(|(i, ty)| ty.ok_or_else(|| restrictions::undetermined_error(i)))
         .collect::<Result<_>>()?;
     let tables = PlanTables::new(snapshot, analyzer.uses, analyzer.needs, &plan);
     let Analyzer { has_nested, has_lock_policy, folded_bytes, .. } = analyzer;

@@ -56,6 +56,18 @@ impl Analyzer<'_> {
         types: &[SqlType],
         pos: ast::Pos,
     ) -> Result<ResolvedOperator> {
+        // PostgreSQL also has these operators for text search and for geometric types.
+        let is_text = |ty: &SqlType| ty.is_string() || *ty == SqlType::Unknown;
+        match (name, types) {
+            _ if !self.has_postgres_overloads() => {}
+            ("@@", [_, _]) if types.iter().all(is_text) => {
+                return Err(SqlError::unsupported("text search").with_position(pos.0));
+            }
+            ("?|", [SqlType::Unknown, SqlType::Unknown]) => {
+                return Err(operator_error(NoOverload::Ambiguous, name, types, pos));
+            }
+            _ => {}
+        }
         operators::choose(name, types, self.dialect).map_err(|why| {
             let why = if self.has_postgres_overloads() { why } else { NoOverload::Undefined };
             operator_error(why, name, types, pos)

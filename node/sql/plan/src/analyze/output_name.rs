@@ -47,6 +47,18 @@ pub(super) fn output_name(e: &ast::Expr, dialect: Dialect) -> String {
     }
 }
 
+/// Whether an expression is named after the column of its last subquery. For a `*`, only the
+/// analysis knows that name.
+pub(super) fn is_named_by_subquery(e: &ast::Expr, dialect: Dialect) -> bool {
+    match e {
+        ast::Expr::Subquery(..) => dialect.rules().has_postgres_grammar,
+        ast::Expr::Cast { expr, .. }
+        | ast::Expr::Collate { expr, .. }
+        | ast::Expr::Case { otherwise: Some(expr), .. } => is_named_by_subquery(expr, dialect),
+        _ => false,
+    }
+}
+
 /// Returns the part of a query that names its columns. Only with `descends` can that be nested.
 fn first_branch(mut body: &ast::QueryBody, descends: bool) -> &ast::QueryBody {
     loop {

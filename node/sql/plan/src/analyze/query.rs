@@ -236,6 +236,7 @@ impl Analyzer<'_> {
             let collation = self.checked(operands.input(*ty))?;
             if !all || kind != SetKind::Union {
                 check_ordered(*ty, "equality")?;
+                self.check_columns_comparable([l])?;
                 self.check_key(collation)?;
             }
             let specs = [l, r].map(|it| TypeSpec { ty: it.ty, typmod: it.typmod });
@@ -332,6 +333,7 @@ impl Analyzer<'_> {
                 )
                 .with_position(key.expr.pos().0));
             };
+            self.check_columns_comparable([column])?;
             let expr = ordered(self.order_keys(column.collation, column.ty)?, Expr::Column(*id));
             keys.push(SortKey { expr, order: self.key_order(key, column.ty)? });
         }

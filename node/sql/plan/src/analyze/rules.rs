@@ -222,6 +222,7 @@ impl Analyzer<'_> {
             foreign_keys: Vec::new(),
             references: Vec::new(),
             region_source: None,
+            truncates: changes.truncates,
         };
         if changes.inserts || !changes.columns.is_empty() {
             rules.checks = self.checks(table)?;

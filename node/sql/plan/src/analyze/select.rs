@@ -8,7 +8,7 @@ use super::Analyzer;
 use super::bindings::{record_pos, wildcard_pos};
 use super::grouping_sets::GroupBy;
 use super::output::SelectList;
-use super::output_name::output_name;
+use super::output_name::{is_named_by_subquery, output_name};
 use super::query::output_position;
 use super::raw::{Raw, Typed, Unplanned, has_aggregate, has_effects, lower_all, needs_apply};
 use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn};
@@ -57,11 +57,13 @@ impl Analyzer<'_> {
                     Some(at) => output_key(&columns, at),
                     None => {
                         let Typed { expr, spec, collation } = self.expr(&mut scope, e, SELECT)?;
+                        self.check_fields_comparable(spec)?;
                         (list.position_of(expr), spec.ty, collation)
                     }
                 };
                 self.check_key(collation)?;
                 check_ordered(ty, "equality").map_err(|error| error.with_position(e.pos().0))?;
+                self.check_columns_comparable(columns.get(at))?;
                 list.distinct_on.push(at);
             }
             list.check_distinct_on(order_by)?;
@@ -111,9 +113,11 @@ impl Analyzer<'_> {
             match item {
                 ast::SelectItem::Expr { expr, alias } => {
                     let typed = self.expr(scope, expr, SELECT)?;
-                    let name = alias
-                        .as_ref()
-                        .map_or_else(|| output_name(expr, self.dialect), |a| a.value.clone());
+                    let name = match (alias, self.subquery_column.take()) {
+                        (Some(alias), _) => alias.value.clone(),
+                        (None, Some(name)) if is_named_by_subquery(expr, self.dialect) => name,
+                        _ => output_name(expr, self.dialect),
+                    };
                     items.push(make_item(scope, typed, name));
                 }
                 ast::SelectItem::Wildcard(pos) => {
@@ -294,6 +298,7 @@ impl Analyzer<'_> {
             }
             check_ordered(typed.ty(), "equality").map_err(|it| it.with_position(e.pos().0))?;
             self.check_key(typed.collation)?;
+            self.check_fields_comparable(typed.spec)?;
             groups.push(typed.expr);
         }
         Ok(groups)
@@ -319,6 +324,7 @@ impl Analyzer<'_> {
                 None => {
                     let Typed { expr, spec, collation } =
                         self.expr(scope, &key.expr, Clause::WithAggregates("ORDER BY"))?;
+                    self.check_fields_comparable(spec)?;
                     (list.position_of(expr), spec.ty, collation)
                 }
             };
@@ -329,10 +335,12 @@ impl Analyzer<'_> {
                 )
                 .with_position(key.expr.pos().0));
             }
+            self.check_columns_comparable(columns.get(at))?;
             let keys =
                 self.order_keys(collation, ty).map_err(|it| it.with_position(key.expr.pos().0));
             list.sort.push((at, self.key_order(key, ty)?, keys?));
         }
+        self.check_columns_comparable(columns.iter().filter(|_| list.is_distinct))?;
         columns.iter().filter(|_| list.is_distinct).try_for_each(|it| {
             check_ordered(it.ty, "equality").and(self.check_key(it.collation))
         })?;

@@ -136,6 +136,7 @@ impl Analyzer<'_> {
             ast::Expr::Subquery(query, pos) => {
                 let nested = self.nested(scope, query, clause)?;
                 let ty = single_column(&nested, *pos)?;
+                self.subquery_column = nested.relation.columns.first().map(|it| it.name.clone());
                 let typmod = nested.relation.columns.first().map_or(-1, |it| it.typmod);
                 let spec = self.common_spec(ty, &[TypeSpec { ty, typmod }]);
                 let collation = nested.collation();
@@ -235,14 +236,19 @@ impl Analyzer<'_> {
                     )
                     .with_position(q.pos.0)
                 })?;
-                let array_ty = ty.array_of().ok_or_else(not_array)?;
+                let (left_ty, given_ty) = (left.ty(), array.ty());
+                let own_ty = self.literal_type(ty, [left_ty, given_ty]);
+                let element = if given_ty == SqlType::Unknown { own_ty } else { ty };
+                let array_ty = element.array_of().ok_or_else(not_array)?;
                 let keys = self.comparison_keys(op, operands, ty)?;
                 let spec = TypeSpec::plain;
                 let context = crdb_value::cast::CastContext::Assignment;
                 let (left, array) = (
-                    ordered(keys, self.coerce(left, spec(ty), context)?),
+                    ordered(keys, self.coerce(left, spec(own_ty), context)?),
                     ordered(keys, self.coerce(array, spec(array_ty), context)?),
                 );
+                let (left, array) =
+                    (self.compared(left, (left_ty, ty)), self.compared(array, (given_ty, ty)));
                 let left = Box::new(self.in_own_order(&POSTGRES_ORDER, (op, ty), left));
                 let array =
                     Box::new(self.in_own_order(&POSTGRES_ORDER_OF_ELEMENTS, (op, ty), array));

@@ -109,6 +109,7 @@ impl Analyzer<'_> {
         let keys: Result<Vec<Typed>> = exprs.map(|key| self.expr(scope, key, clause)).collect();
         scope.windows = windows;
         let (keys, partitioning) = (keys?, spec.partition_by.len());
+        keys.iter().try_for_each(|it| self.check_fields_comparable(it.spec))?;
         let order_types: Vec<SqlType> = keys.iter().skip(partitioning).map(Typed::ty).collect();
         let frame = spec.frame.as_ref().map(|it| self.frame(it, &order_types)).transpose()?;
         self.count_window_terms(before)?;

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use crdb_sql_expr::Expr;
 use crdb_sqlfront::ast;
-use crdb_value::{Result, SqlError, SqlState, SqlType};
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::query::resolve_unknown_types;
@@ -221,10 +221,11 @@ impl Analyzer<'_> {
         let mut first = first?;
         resolve_unknown_types(&mut self.params, &mut first)?;
         rename(&mut first, alias)?;
-        // Later iterations keep the types of the first, but not its lengths and precisions.
-        let column = |it: &Column| Column {
-            collation: it.collation.of_output(),
-            ..Column::new(&it.name, it.ty)
+        // Later iterations keep the types of the first, and in PostgreSQL its modifiers too.
+        let keeps_modifiers = self.has_postgres_overloads();
+        let column = |it: &Column| {
+            let typmod = if keeps_modifiers && it.ty != SqlType::Record { it.typmod } else { -1 };
+            Column { typmod, collation: it.collation.of_output(), ..Column::new(&it.name, it.ty) }
         };
         let columns: Vec<Column> = first.columns.iter().map(column).collect();
         self.shared += 1;
@@ -245,9 +246,10 @@ impl Analyzer<'_> {
         let types: Vec<SqlType> = columns.iter().map(|column| column.ty).collect();
         if !all {
             types.iter().try_for_each(|ty| check_ordered(*ty, "equality"))?;
+            self.check_columns_comparable(&first.columns)?;
         }
         if self.has_postgres_overloads() {
-            self.check_recursive_types(name, &types, &step.columns)?;
+            self.check_recursive_types(name, &columns, &step.columns)?;
         }
         self.check_recursive_collations(name, &first.columns, &step.columns)?;
         // A stored view keeps working, whatever an earlier release has accepted.
@@ -265,11 +267,14 @@ impl Analyzer<'_> {
         Ok(Relation { plan: Subplan { node, columns: ids }, columns })
     }
 
-    /// Fails if the recursive term of the query `name` would widen the `types` of its first term.
-    fn check_recursive_types(&self, name: &str, types: &[SqlType], step: &[Column]) -> Result<()> {
-        for ((first, later), nth) in types.iter().zip(step).zip(1..) {
-            let overall = common_type("UNION", &[*first, later.ty], self.semantics())?;
-            if overall != *first {
+    /// Fails if the recursive term of the query `name` would widen the `columns` of its first term.
+    fn check_recursive_types(&self, name: &str, columns: &[Column], step: &[Column]) -> Result<()> {
+        for ((first, later), nth) in columns.iter().zip(step).zip(1..) {
+            let [first, later] = [first, later].map(|it| TypeSpec { ty: it.ty, typmod: it.typmod });
+            let overall = common_type("UNION", &[first.ty, later.ty], self.semantics())?;
+            let overall = self.common_spec(overall, &[first, later]);
+            if overall != first {
+                let (first, overall) = (first.format_name(), overall.format_name());
                 let message = format!(
                     "recursive query \"{name}\" column {nth} has type {first} in non-recursive \
                      term but type {overall} overall"

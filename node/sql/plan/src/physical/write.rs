@@ -166,6 +166,8 @@ impl WriteRules {
 #[derive(Clone, Debug)]
 pub struct TableRules {
     pub table: Arc<TableDesc>,
+    /// Whether the deletes stand for a TRUNCATE.
+    pub truncates: bool,
     /// The CHECK constraints, sorted by name.
     pub checks: Vec<(String, Expr)>,
     /// The constraint of a partition.
