@@ -92,38 +92,8 @@ CLOCKS = {"now", "statement_timestamp", "transaction_timestamp"}
 # The differences that the manual lists, each with a pattern for its calls, and with the SQLSTATE
 # of the one server that fails. Without a SQLSTATE, crdb must return a value.
 KNOWN_DIFFERENCES = {
-    "`age` of an infinite time, and `make_interval` beyond the range of a field, fail with `22008`."
-    " PostgreSQL overflows without an error.": (
-        r"\.age\(.*infinity|make_interval.*(21474|e308)",
-        "22008",
-    ),
-    "`right(text, -2147483648)` and `inet - (-9223372036854775808)` do not overflow, as they do in"
-    " PostgreSQL.": (r"\.right\(.*-2147483648|inet - '-9223372036854775808", None),
-    "An interval of 26 hours or more as a time zone fails with `22023`.": (
-        r"timezone\('2000000000 hours",
-        "22023",
-    ),
-    "A comparison of a timestamp with a date after the year 294276 fails with `22008`.": (
-        r"^(?=.*5874897-12-31'::date)(?=.*::timestamp).* [<=>]+ ",
-        "22008",
-    ),
-    "A LIKE pattern that ends with its escape character always fails with `22025`. In PostgreSQL"
-    " it fails only if the match gets that far.": (r"~~\*? 'x\\'", "22025"),
-    "A percentile of no rows is NULL even if its fraction is invalid.": (
-        r"^percentile_.* WHERE false",
-        "22003",
-    ),
     "A `name` has the case rules of `text`. In PostgreSQL only its ASCII letters have a case.": (
         r"'é'::name !?~",
-        None,
-    ),
-    "`width_bucket` of floats does not overflow for extreme arguments, as it does in PostgreSQL.": (
-        r"width_bucket.*(1.7e308'::float8|::float8, '2147483647')",
-        None,
-    ),
-    "For literals without types, `?|` and `@@` are JSON operators, and `age` takes a time."
-    " PostgreSQL also considers geometric types, text search and `xid`.": (
-        r"^'[^']*' (\?\||@@) '[^']*'$|\.age\('[^']*'\)",
         None,
     ),
     "The last digit of `cbrt` and `||/` may differ, since PostgreSQL's depends on its C library.": (

@@ -44,6 +44,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "named_objects_and_ddl",
     "nested_statements",
     "partitioned_tables",
+    "postgres_edges",
     "postgres_expressions",
     "postgres_order",
     "postgres_types",
@@ -127,7 +128,7 @@ macro_rules! scripts {
 }
 
 scripts! {
-    column_modifiers function_edges
+    column_modifiers function_edges postgres_edges
     alter_columns alter_forms alter_keys alter_types generated_columns
     advisory_locks bulk_changes casts catalog catalog_elements checks clients cluster_settings
     conflicts correlation ddl dialect errors evaluation foreign_keys functions grouping

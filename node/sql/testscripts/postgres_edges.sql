@@ -1,0 +1,255 @@
+-- The ends of the ranges of values, and the statements that PostgreSQL 15 refuses.
+
+SET dialect = postgresql15;
+
+SET TimeZone = 'UTC';
+
+-- The last 30 years of PostgreSQL's timestamps are missing. Later ones are out of range there too.
+
+SELECT timestamp '294246-12-31 23:59:59.999999', timestamptz '294246-12-31 23:00+00' AT TIME ZONE 'UTC+1';
+
+SELECT timestamp '294247-01-01';
+
+SELECT timestamptz '294276-12-31 23:59:59+00';
+
+SELECT timestamp '294277-01-01';
+
+SELECT timestamp '294246-01-01' + interval '10 years';
+
+SELECT timestamptz '294246-01-01' + interval '4000 days';
+
+SELECT timestamp '294246-01-01' + interval '100 years';
+
+SELECT date '294260-01-01'::timestamp;
+
+SELECT date '294260-01-01' + time '12:00';
+
+SELECT make_timestamp(294260, 1, 1, 0, 0, 0);
+
+SELECT to_timestamp('294260-01-01', 'YYYY-MM-DD');
+
+SELECT to_timestamp(9223800000000);
+
+SELECT timestamptz '294246-12-31 23:00+00' AT TIME ZONE 'UTC-5';
+
+-- Dates of any year compare with timestamps.
+
+CREATE TABLE days (d date PRIMARY KEY, t timestamp, z timestamptz);
+
+CREATE INDEX ON days (t);
+
+INSERT INTO days VALUES ('2020-01-01', '2020-01-01', '2020-01-01'), ('294260-01-01', '294246-12-31', '294246-12-31'), ('5874897-12-31', 'infinity', 'infinity'), ('infinity', 'infinity', NULL);
+
+SELECT d, d < t AS lt, d = t AS eq, z < d AS gt, d IS DISTINCT FROM t AS differs, d BETWEEN '2020-01-01'::timestamp AND z AS within FROM days ORDER BY d;
+
+SELECT d FROM days WHERE d > t ORDER BY d;
+
+SELECT count(*) FROM days WHERE d < t;
+
+SELECT d FROM days WHERE d > timestamptz '2021-01-01' ORDER BY d;
+
+SELECT d FROM days WHERE t > date '300000-01-01' ORDER BY d;
+
+SELECT d FROM days WHERE t < date '300000-01-01' ORDER BY d;
+
+SELECT d, d IN (t, '2021-01-01'::timestamp) AS listed, d > ALL (ARRAY[t]) AS after, t = ANY (ARRAY[d]) AS found, d IN (SELECT t FROM days) AS selected FROM days ORDER BY d;
+
+SELECT a.d, b.d FROM days a JOIN days b ON a.d = b.t ORDER BY 1, 2;
+
+SELECT d::timestamp FROM days WHERE d = '5874897-12-31';
+
+-- The range of numeric.
+
+SELECT length(9e131071::text), scale(1e-16383), 0e200000 AS zero, 1e-10000 * 1e-10000 = 0 AS underflows;
+
+SELECT 1e131072;
+
+SELECT 1e-16384;
+
+SELECT t::numeric FROM (VALUES ('1e-16384')) v (t);
+
+SELECT '[1e-16384]'::jsonb;
+
+SELECT 9e131071 + 9e131071 > 0;
+
+SELECT round(9.9e131071, -131071) > 0;
+
+SELECT sum(n) > 0 FROM (VALUES (9e131071), (9e131071)) v (n);
+
+-- Results that overflow in PostgreSQL without an error.
+
+SELECT age(timestamp 'infinity', timestamp '2020-01-01');
+
+SELECT timestamp '294000-01-01' - timestamp '4000-01-01 BC';
+
+SELECT make_interval(years => 2147483647);
+
+SELECT right('abc', n) FROM (VALUES (1), (-2147483648)) v (n);
+
+SELECT '::1'::inet - '-9223372036854775808'::int8;
+
+SELECT width_bucket(1e308::float8, -1e308, 1.7e308, 10);
+
+SELECT timezone(interval '30 hours', timestamp '2020-01-01');
+
+-- Functions and operators.
+
+SELECT 'x' LIKE 'x\' AS a, 'ab' ILIKE 'x\' AS b, '' LIKE '%\' AS c, 'a' LIKE 'a%\' AS d, 'ab' NOT LIKE '%b#' ESCAPE '#' AS e, 'x\' LIKE 'x\\' AS f;
+
+SELECT 'xy' LIKE 'x\';
+
+SELECT 'a' LIKE '%_\';
+
+SELECT percentile_cont(2) WITHIN GROUP (ORDER BY 1) FROM days WHERE false;
+
+SELECT percentile_disc(2) WITHIN GROUP (ORDER BY t) FROM days WHERE false GROUP BY d;
+
+SELECT percentile_disc((SELECT 0.5)) WITHIN GROUP (ORDER BY d) FROM days;
+
+SELECT age('2020-01-01');
+
+SELECT '{"a": 1}' ?| '{a}';
+
+SELECT 'a' @@ 'a';
+
+-- The session that defines a default or a check reads its literals.
+
+SET TimeZone = 'America/New_York';
+
+SET DateStyle = 'ISO, DMY';
+
+CREATE TABLE fixed (z timestamptz DEFAULT '2020-06-01', d date DEFAULT '01/02/2020'::date + 1 CHECK (d < '01/03/2020'), zs timestamptz[] DEFAULT '{2020-06-01}', t timetz DEFAULT '2020-06-01 12:00', frozen timestamptz DEFAULT 'now', moving timestamptz DEFAULT 'now'::text::timestamptz, later date);
+
+ALTER TABLE fixed ALTER later SET DEFAULT '03/04/2020';
+
+SET TimeZone = 'UTC';
+
+SET DateStyle = 'ISO, MDY';
+
+INSERT INTO fixed DEFAULT VALUES RETURNING z, d, zs, t, frozen < now() AS is_frozen, moving = now() AS moves, later;
+
+CREATE TABLE invalid (z timestamptz DEFAULT 'never');
+
+-- Names, type modifiers and nchar.
+
+SELECT (SELECT * FROM (SELECT 1 AS a) s), (SELECT s.* FROM (SELECT 2 AS b) s)::text, CASE WHEN false THEN (SELECT 0 AS c) ELSE (SELECT * FROM (SELECT 3 AS d) s) END;
+
+CREATE TABLE modifiers AS SELECT nullif(1.0::numeric(3, 1), 2) AS a, nullif('a'::char(3), 'b') AS b, nullif('a'::char(3), 'b'::text) AS c, nullif(1.0::numeric(3, 1), 2::float8) AS d, greatest('a'::varchar(3), 'b'::varchar(3)) AS e, least('a'::varchar(3), 'b') AS f, 'abc'::nchar AS g, 'abc'::national character varying(2) AS h, national char(2) 'abc' AS i;
+
+SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 'modifiers'::regclass AND attnum > 0 AND attname <> 'rowid' ORDER BY attnum;
+
+SELECT N'a ', N'a ' = 'a' AS is_padded;
+
+CREATE VIEW national AS SELECT N'abc' AS n;
+
+SELECT * FROM national;
+
+-- Parameters.
+
+PREPARE compared AS SELECT $1 = v, v IN ($2), v IN ($3, $4), v = ANY ($5), $6 = ANY (ARRAY[v]), $1 IS NULL FROM (SELECT 'a'::varchar) s (v);
+
+SELECT parameter_types FROM pg_prepared_statements WHERE name = 'compared';
+
+EXECUTE compared ('a', 'a', 'b', 'c', '{a}', 'a');
+
+PREPARE undetermined AS SELECT $1 IS NULL;
+
+PREPARE undetermined AS SELECT concat('a', $1);
+
+PREPARE undetermined AS SELECT count($1);
+
+PREPARE undetermined AS SELECT ROW($1);
+
+-- Records with a json field.
+
+SELECT s = s FROM (SELECT '1'::json) s;
+
+SELECT s FROM (VALUES ('1'::json), ('2')) s ORDER BY s;
+
+SELECT DISTINCT ROW(s) FROM (VALUES ('1'::json), ('2')) s;
+
+SELECT count(*) FROM (VALUES ('1'::json), ('2')) s GROUP BY s;
+
+SELECT s FROM (VALUES (2, '1'::json), (1, '2')) s (n, j) ORDER BY n;
+
+-- A recursive term keeps the modifiers of the first.
+
+WITH RECURSIVE r (s) AS (SELECT 'a'::varchar(3) UNION ALL SELECT (s || 'b')::varchar(5) FROM r WHERE length(s) < 3) SELECT * FROM r;
+
+WITH RECURSIVE r (s, kept) AS (SELECT 'a'::varchar(3), 1::numeric(2, 1) UNION ALL SELECT (s || 'b')::varchar(3), kept FROM r WHERE length(s) < 3) SELECT * FROM r;
+
+-- Foreign keys act on a key that only equals the old one.
+
+CREATE TABLE parent (id int PRIMARY KEY, n numeric UNIQUE, m numeric UNIQUE);
+
+CREATE TABLE child (a numeric REFERENCES parent (n) ON UPDATE CASCADE ON DELETE CASCADE, b numeric REFERENCES parent (n) ON UPDATE SET NULL, c numeric REFERENCES parent (n), d numeric REFERENCES parent (m) ON UPDATE RESTRICT);
+
+INSERT INTO parent VALUES (1, 1.0, 1.0), (2, 2, 2);
+
+INSERT INTO child VALUES (1.0, 1.0, 1.0, 1.0);
+
+UPDATE parent SET n = 1.0 WHERE id = 1;
+
+SELECT * FROM child;
+
+UPDATE parent SET n = 1.00 WHERE id = 1;
+
+SELECT * FROM child;
+
+UPDATE parent SET m = 1.00 WHERE id = 1;
+
+CREATE TABLE converted (n int REFERENCES parent (n));
+
+CREATE TABLE networks (c cidr PRIMARY KEY, i inet REFERENCES networks);
+
+CREATE TABLE mismatched (t text REFERENCES parent (n));
+
+-- A replica's session cannot bypass them.
+
+SET session_replication_role = replica;
+
+INSERT INTO child (c) VALUES (2);
+
+INSERT INTO child (c) VALUES (3);
+
+DELETE FROM parent;
+
+BEGIN;
+
+TRUNCATE parent CASCADE;
+
+COMMIT;
+
+RESET session_replication_role;
+
+-- Statements that cannot run in a transaction.
+
+BEGIN;
+
+VACUUM;
+
+ROLLBACK;
+
+BEGIN;
+
+CREATE INDEX CONCURRENTLY by_a ON child (a);
+
+ROLLBACK;
+
+CREATE INDEX CONCURRENTLY by_a ON child (a);
+
+BEGIN;
+
+DROP INDEX CONCURRENTLY by_a;
+
+ROLLBACK;
+
+-- The released dialects keep their results.
+
+SET dialect = postgresql;
+
+SELECT timestamp '294247-01-09', length(1e131072::text), 1e-16384 = 0 AS underflows, right('abc', -2147483648), N'a';
+
+SELECT timestamp '294260-01-01';
+
+SELECT age(timestamp 'infinity', timestamp '2020-01-01');
