@@ -112,6 +112,10 @@ SELECT '{"a": 1}' ?| '{a}';
 
 SELECT 'a' @@ 'a';
 
+SELECT lower('ÉA'::name), 'É'::name ILIKE 'é' AS a, 'éA'::name ~* 'a$' AS b, 'A'::name ~ '\w' AS c, 'é'::name COLLATE "default" ~ '\w' AS d;
+
+SELECT 'é'::name ~ '[[:alpha:]]';
+
 -- The session that defines a default or a check reads its literals.
 
 SET TimeZone = 'America/New_York';

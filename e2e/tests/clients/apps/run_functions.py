@@ -92,10 +92,6 @@ CLOCKS = {"now", "statement_timestamp", "transaction_timestamp"}
 # The differences that the manual lists, each with a pattern for its calls, and with the SQLSTATE
 # of the one server that fails. Without a SQLSTATE, crdb must return a value.
 KNOWN_DIFFERENCES = {
-    "A `name` has the case rules of `text`. In PostgreSQL only its ASCII letters have a case.": (
-        r"'é'::name !?~",
-        None,
-    ),
     "The last digit of `cbrt` and `||/` may differ, since PostgreSQL's depends on its C library.": (
         r"\.cbrt\(|^\|\|/",
         None,

@@ -9,9 +9,12 @@ use crdb_value::system_names::{DEFAULT_COLLATION, PG_CATALOG};
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 use prost::Message;
 
+/// The OID of the collation "C".
+pub const C_COLLATION: u32 = 950;
+
 /// The name and OID of each collation that compares by bytes. Descriptors store the OIDs.
 const BYTE_ORDERS: [(&str, u32); 4] =
-    [("default", DEFAULT_COLLATION), ("C", 950), ("POSIX", 951), ("ucs_basic", 12_340)];
+    [("default", DEFAULT_COLLATION), ("C", C_COLLATION), ("POSIX", 951), ("ucs_basic", 12_340)];
 
 /// The OID of the first collation of a language.
 const FIRST_LANGUAGE: u32 = 12_342;

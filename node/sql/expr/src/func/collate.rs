@@ -8,7 +8,7 @@
 use std::sync::{LazyLock, OnceLock};
 
 use crdb_sql_catalog::collation;
-use crdb_value::{Datum, Result, SqlError, SqlType};
+use crdb_value::{Datum, Result, Semantics, SqlError, SqlType};
 use icu_casemap::options::TitlecaseOptions;
 use icu_casemap::{CaseMapper, TitlecaseMapper};
 use icu_collator::CollatorBorrowed;
@@ -17,6 +17,7 @@ use icu_locale_core::{LanguageIdentifier, Locale};
 use unicode_segmentation::UnicodeSegmentation;
 
 use super::builtin::{Builtin, check_length, str_at};
+use crate::regex::Search;
 use crate::{EvalCtx, like};
 
 /// The rules of a language.
@@ -139,6 +140,31 @@ pub static UPPER: Builtin =
     Builtin::new("collated_upper", &[], SqlType::Text, |c, a| convert_case(Case::Upper, c, a));
 pub static INITCAP: Builtin =
     Builtin::new("collated_initcap", &[], SqlType::Text, |c, a| convert_case(Case::Title, c, a));
+
+/// Whether the regular expression operator `name` may ask for the case or the class of a character
+/// beyond ASCII.
+pub fn has_classes(name: &str, pattern: &str) -> bool {
+    let has_escape = |letters: &str| {
+        pattern.split('\\').skip(1).any(|it| it.starts_with(|c| letters.contains(c)))
+    };
+    let ignores_case = name.ends_with('*') || pattern.contains("(?");
+    pattern.contains("[:")
+        || has_escape("wWsSmMyY")
+        || ignores_case && (!pattern.is_ascii() || has_escape("uUx0123"))
+}
+
+/// Applies the operator that its first argument names, under a collation that knows only ASCII's
+/// letters. Regular expressions know all, so it fails where that could change the result.
+pub static MATCH_ASCII: Builtin = Builtin::new("ascii_match", &[], SqlType::Bool, |ctx, args| {
+    let [name, text, pattern] = [0, 1, 2].map(|at| str_at(args, at));
+    let flags = if name.ends_with('*') { "i" } else { "" };
+    let search = Search::new(&ctx.env.node.limits, Semantics::Postgres, text, (pattern, flags))?;
+    if !text.is_ascii() && has_classes(name, pattern) {
+        let feature = "case and character classes beyond ASCII under the collation \"C\"";
+        return Err(SqlError::unsupported(feature).with_hint("Use COLLATE \"default\"."));
+    }
+    Ok(Datum::Bool(search.has_match()? != name.starts_with('!')))
+});
 
 /// Rewrites a pattern of LIKE so that its escape character is the backslash, which has no case.
 fn with_backslashes(pattern: &str, escape: Option<char>) -> String {

@@ -37,10 +37,12 @@ pub(super) struct Operands {
     strings: Option<Derivation>,
     /// Whether any operand, even a record, involves a language.
     has_language: bool,
+    /// Whether one is a `name`, whose type has the collation "C".
+    has_name: bool,
 }
 
 impl Operands {
-    pub(super) const NONE: Self = Self { strings: None, has_language: false };
+    pub(super) const NONE: Self = Self { strings: None, has_language: false, has_name: false };
 
     pub(super) fn of<'t>(operands: impl IntoIterator<Item = &'t Typed>) -> Self {
         operands.into_iter().fold(Self::NONE, |all, it| all.and(it.ty(), it.collation))
@@ -51,6 +53,7 @@ impl Operands {
         Self {
             strings: if is_collatable(ty) { Some(merged) } else { self.strings },
             has_language: self.has_language || collation.has_language(),
+            has_name: self.has_name || ty == SqlType::Name,
         }
     }
 
@@ -312,6 +315,9 @@ impl Analyzer<'_> {
     pub(super) fn case_collation(&self, operands: Operands, what: &str) -> Result<Option<u32>> {
         match self.determinate(operands.strings(), what)? {
             Derivation::Untracked => Err(untracked_error()),
+            Derivation::Default if operands.has_name && self.has_postgres_overloads() => {
+                Ok(Some(collation::C_COLLATION))
+            }
             known => Ok(known.oid().filter(|it| is_language(*it) || self.has_postgres_overloads())),
         }
     }
@@ -339,7 +345,7 @@ impl Analyzer<'_> {
         operands: Operands,
         types: &[(Source, SqlType)],
     ) -> Result<Raw> {
-        let is_plain = operands.strings() == Derivation::Default;
+        let is_plain = operands.strings() == Derivation::Default && !operands.has_name;
         let Some((_, ty)) = types.first().filter(|_| operands.has_language || !is_plain) else {
             return Ok(call);
         };

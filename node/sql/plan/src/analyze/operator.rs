@@ -3,15 +3,16 @@
 //! A dialect with PostgreSQL's overloads chooses from its table. The others try the operators of
 //! release 0.1-10 first, by CockroachDB's rules.
 
+use crdb_sql_catalog::collation::is_language;
 use crdb_sql_expr::FuncRef;
-use crdb_sql_expr::func::collate::LOWER;
+use crdb_sql_expr::func::collate::{LOWER, MATCH_ASCII, has_classes};
 use crdb_sql_expr::func::operators::{self, ResolvedOperator};
 use crdb_sql_expr::func::overload::NoOverload;
 use crdb_sql_expr::func::syntax::{BIT_NOT, negation};
 use crdb_sql_expr::func::{BinaryFn, Resolved, Source, op};
 use crdb_sqlfront::ast::{self, BinaryOp, UnaryOp};
 use crdb_value::cast::CastContext;
-use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::collate::{Operands, in_case};
@@ -182,7 +183,7 @@ impl Analyzer<'_> {
         }
         let Some((exact, oid)) = self.pattern_collation(op.as_str(), Operands::of(operands))?
         else {
-            return Ok(None);
+            return self.regex_of_bytes(op.as_str(), operands);
         };
         let mut lowered = |it: Typed| -> Result<Typed> {
             let text = self.coerce_implicit(it, SqlType::Text)?;
@@ -191,6 +192,26 @@ impl Analyzer<'_> {
         let [text, pattern] = operands.map(Typed::clone);
         let (text, pattern) = (lowered(text.keeping_padding())?, lowered(pattern)?);
         self.operator(&BinaryOp::Other(exact.to_owned()), text, pattern, pos).map(Some)
+    }
+
+    /// Analyzes the match of a regular expression under a collation of bytes, if that may matter.
+    fn regex_of_bytes(&mut self, name: &str, operands: [&Typed; 2]) -> Result<Option<Typed>> {
+        let [text, pattern] = operands;
+        let is_plain =
+            matches!(&pattern.expr, Raw::Const(Datum::Text(it)) if !has_classes(name, it));
+        if is_plain || name.contains("~~") {
+            return Ok(None);
+        }
+        let collation = self.case_collation(Operands::of(operands), "regular expression")?;
+        if collation.is_none_or(is_language) {
+            return Ok(None);
+        }
+        let args = vec![
+            Raw::Const(Datum::text(name)),
+            self.coerce_implicit(text.clone().keeping_padding(), SqlType::Text)?,
+            self.coerce_implicit(pattern.clone(), SqlType::Text)?,
+        ];
+        Ok(Some(boolean(Raw::Call(FuncRef::new(&MATCH_ASCII), args))))
     }
 
     /// Resolves an operator of release 0.1-10, or its correction.
