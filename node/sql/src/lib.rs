@@ -69,7 +69,7 @@ pub use crdb_sql_schema::upgrade::{Finalization, Migration, Upgrader};
 pub use crdb_sql_schema::{ConformanceReport, Login, SchemaChanger, ZoneAuthor, ZoneReport};
 pub use crdb_sqlfront::ast::SystemPrivilege;
 pub use crdb_value::{
-    ArrayValue, Category, Datum, Decimal, ErrorFields, FormatSettings, Interval, Json,
+    ArrayValue, Category, Datum, Decimal, ErrorFields, FormatSettings, Interval, Json, Record,
     RelationNames, Result, Row, Semantics, SqlError, SqlState, SqlType, TypeSpec,
 };
 pub use node::SqlNode;

@@ -35,6 +35,11 @@ impl Style {
         }
     }
 
+    /// Formats the condition of a domain's constraint.
+    pub fn domain_condition(self, stored: &str) -> String {
+        super::type_forms::with_value_keyword(&self.expression(stored))
+    }
+
     /// Formats a column or expression of an index, without its options.
     pub fn key_value(self, table: &TableDesc, part: &IndexKeyPart) -> String {
         let Some(stored) = &part.expression else { return column_list(table, &[part.column]) };

@@ -3,7 +3,7 @@
 use crdb_settings::Dialect;
 
 use super::comment::{NamedComment, TableComment, TablePart};
-use super::{CatalogData, DatabaseDesc, TableDesc, class, index_oid};
+use super::{CatalogData, DatabaseDesc, EnumDesc, TableDesc, class, index_oid};
 
 /// A row of `pg_description`.
 #[derive(Clone, Copy)]
@@ -71,6 +71,23 @@ impl TableDesc {
     }
 }
 
+impl EnumDesc {
+    /// Lists the comments on the type, its constraints and its attributes.
+    fn descriptions(&self) -> impl Iterator<Item = Description<'_>> {
+        let checks = self.domain.iter().flat_map(|it| &it.checks);
+        let checks = checks
+            .filter_map(|it| Description::of(class::CONSTRAINT, it.oid, it.comment.as_deref()));
+        let attributes = self.composite.iter().flat_map(|of| {
+            of.attributes.iter().zip(1..).filter_map(|(it, column)| {
+                let text = it.comment.as_deref()?;
+                Some(Description { class: class::RELATION, oid: of.relation_oid, column, text })
+            })
+        });
+        let own = Description::of(class::TYPE, self.oid(), self.comment.as_deref());
+        own.into_iter().chain(checks).chain(attributes)
+    }
+}
+
 impl CatalogData {
     /// Lists the comments on the objects of a database other than its relations.
     pub fn other_descriptions<'a>(
@@ -85,9 +102,7 @@ impl CatalogData {
         let extensions = database.installed_extensions().iter().filter_map(|it| {
             Description::of(class::EXTENSION, it.available()?.oid, it.comment.as_deref())
         });
-        let types = self.enums(database.id);
-        let types =
-            types.filter_map(|it| Description::of(class::TYPE, it.oid(), it.comment.as_deref()));
+        let types = self.enums(database.id).flat_map(|it| it.descriptions());
         schemas.chain(extensions).chain(types)
     }
 

@@ -275,8 +275,10 @@ impl Draft {
             });
             let known = kept.as_ref().map(Descriptor::references).unwrap_or_default();
             for target in new.map(Descriptor::references).unwrap_or_default().difference(&known) {
-                let is_enum = base.enum_by_id(*target).is_some();
-                if is_enum || base.descriptor(*target).is_some_and(|it| it.is_relation()) {
+                base.with_used_types([*target])
+                    .into_iter()
+                    .for_each(|it| need(it, LockMode::Changes));
+                if base.descriptor(*target).is_some_and(|it| it.is_relation()) {
                     need(*target, LockMode::Changes);
                 }
             }

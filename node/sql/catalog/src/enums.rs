@@ -1,12 +1,13 @@
-//! The descriptor of an enum type. [`crdb_value::enums`] describes the keys of its values.
+//! The descriptor of a user's type. [`crdb_value::enums`] describes the keys of an enum's values.
 
 use crdb_value::enums::EnumCatalog;
-use crdb_value::{Datum, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, SqlError, SqlState, SqlType, TypeSpec};
 use prost::Message;
 
 use super::acl::Acl;
+use super::type_forms::{CompositeDesc, DeclaredType, DomainDesc};
 
-/// An enum type. Written from `Version::MIGRATIONS` on.
+/// An enum, a domain or a composite type. Written from `Version::MIGRATIONS` on.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct EnumDesc {
     /// The id, which is even. The next one is the OID of the array type.
@@ -19,7 +20,7 @@ pub struct EnumDesc {
     /// The name, which no other type of the schema has.
     #[prost(string, tag = "4")]
     pub name: String,
-    /// The values, sorted by key.
+    /// The values of an enum, sorted by key.
     #[prost(message, repeated, tag = "5")]
     pub values: Vec<EnumValue>,
     /// The owner. Every user may use the type.
@@ -30,6 +31,12 @@ pub struct EnumDesc {
     /// Whether its values are the regions of its database. Written from `Version::V0_2` on.
     #[prost(bool, tag = "8")]
     pub is_region_type: bool,
+    /// The definition, if it is a domain. Written from `Version::V0_2` on.
+    #[prost(message, optional, tag = "9")]
+    pub domain: Option<DomainDesc>,
+    /// The definition, if it is a composite type. Written from `Version::V0_2` on.
+    #[prost(message, optional, tag = "10")]
+    pub composite: Option<CompositeDesc>,
 }
 
 /// A value of an enum.
@@ -49,13 +56,39 @@ impl EnumDesc {
         u32::try_from(self.id).unwrap_or(u32::MAX)
     }
 
+    /// Returns the type. That of a domain only stands for its name, until
+    /// [`CatalogData::declared_spec`](crate::CatalogData::declared_spec) resolves it.
     pub fn ty(&self) -> SqlType {
-        SqlType::of_enum(self.oid(), &self.name)
+        self.type_with_oid(self.oid())
     }
 
     /// Returns the type if `oid` is its own, and otherwise its array type.
     pub fn type_with_oid(&self, oid: u32) -> SqlType {
-        SqlType::of_enum(self.oid() | oid & 1, &self.name)
+        match self.composite {
+            Some(_) => SqlType::of_composite(self.oid() | oid & 1, Some(&self.name)),
+            None => SqlType::of_enum(self.oid() | oid & 1, &self.name),
+        }
+    }
+
+    pub fn is_enum(&self) -> bool {
+        self.domain.is_none() && self.composite.is_none()
+    }
+
+    /// Lists the base type of a domain, or the types of the attributes.
+    pub fn part_types(&self) -> impl Iterator<Item = DeclaredType> {
+        let attributes = self.composite.iter().flat_map(|it| &it.attributes).map(|it| it.ty);
+        self.domain.iter().map(|it| it.base).chain(attributes)
+    }
+
+    /// Lists the ids of the types that its definition names.
+    pub fn used_types(&self) -> impl Iterator<Item = u64> {
+        let named = self.domain.iter().flat_map(|it| &it.named_types).copied();
+        self.part_types().filter_map(DeclaredType::user_type).chain(named)
+    }
+
+    /// Whether it is the declared type or the base type of a column, or that of its elements.
+    pub fn is_type_of(&self, column: TypeSpec) -> bool {
+        column.user_types().any(|it| it == self.oid())
     }
 
     /// Whether `ty` is this type or its array type.

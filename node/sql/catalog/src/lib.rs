@@ -66,6 +66,7 @@ pub mod stored_partitions;
 mod stored_regions;
 mod table_keys;
 mod table_policies;
+pub mod type_forms;
 mod user_types;
 mod version;
 pub mod view;

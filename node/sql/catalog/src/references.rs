@@ -100,8 +100,7 @@ impl Descriptor {
                 ids.extend(it.columns.iter().flat_map(|column| &column.sequences));
                 let target = it.elements.pending_alteration().and_then(|work| work.target().ok());
                 let columns = it.columns.iter().chain(target.iter().flat_map(|it| &it.columns));
-                let enums = columns.filter_map(|column| column.spec.ty.enum_type());
-                ids.extend(enums.map(|ty| u64::from(ty.oid())));
+                ids.extend(columns.flat_map(|column| column.spec.user_types()).map(u64::from));
                 ids.extend(it.used_objects());
             }
             Self::Sequence(it) => {
@@ -109,7 +108,7 @@ impl Descriptor {
                 ids.extend(it.owner.map(|owner| owner.table));
             }
             Self::Schema(it) => ids.extend([it.database]),
-            Self::Enum(it) => ids.extend([it.database, it.schema]),
+            Self::Enum(it) => ids.extend(it.used_types().chain([it.database, it.schema])),
             Self::Database(_) | Self::Role(_) | Self::Lock(_) | Self::Reservation(_) => {}
         }
         ids.remove(&self.id());

@@ -23,6 +23,7 @@ use super::relation::primary_index_oid;
 use super::role::{ManagedObject, RoleDesc, RoleId, is_predefined};
 use super::sequence::{SequenceDesc, SequenceOwner};
 use super::stored_partitions::{InheritedElement, PartitionOf};
+use super::type_forms::{AttributeDesc, CompositeDesc, DeclaredType, DomainCheck, DomainDesc};
 use super::view::{Reference, ViewDesc};
 use super::{ColumnDesc, DatabaseDesc, Descriptor, IndexDesc, SchemaDesc, TableDesc, index_oid};
 use crate::encoding::{remap_datum, take_datum};
@@ -45,7 +46,11 @@ impl Descriptor {
             Self::Table(it) => {
                 it.elements.oids().chain(it.policies().iter().map(|it| it.oid)).collect()
             }
-            Self::Enum(it) => it.values.iter().map(|value| value.oid).collect(),
+            Self::Enum(it) => {
+                let checks = it.domain.iter().flat_map(|it| &it.checks).map(|it| it.oid);
+                let relation = it.composite.iter().map(|it| it.relation_oid);
+                it.values.iter().map(|value| value.oid).chain(checks).chain(relation).collect()
+            }
             _ => Vec::new(),
         }
     }
@@ -197,7 +202,18 @@ impl IdMap {
     }
 
     fn enum_type(&self, ty: EnumDesc) -> Result<EnumDesc> {
-        let EnumDesc { id, database, schema, name, values, acl, comment, is_region_type } = ty;
+        let EnumDesc {
+            id,
+            database,
+            schema,
+            name,
+            values,
+            acl,
+            comment,
+            is_region_type,
+            domain,
+            composite,
+        } = ty;
         let value =
             |EnumValue { oid, label, key }| Ok(EnumValue { oid: self.oid(oid)?, label, key });
         Ok(EnumDesc {
@@ -209,7 +225,32 @@ impl IdMap {
             name,
             comment,
             is_region_type,
+            domain: domain.map(|it| self.domain(it)).transpose()?,
+            composite: composite.map(|it| self.composite(it)).transpose()?,
         })
+    }
+
+    /// Maps the base type of a domain, or the type of an attribute.
+    pub fn declared_type(&self, ty: DeclaredType) -> Result<DeclaredType> {
+        Ok(DeclaredType { oid: self.type_oid(ty.oid)?, ..ty })
+    }
+
+    fn domain(&self, domain: DomainDesc) -> Result<DomainDesc> {
+        let DomainDesc { base, not_null, default_sql, checks, named_types } = domain;
+        Ok(DomainDesc {
+            base: self.declared_type(base)?,
+            checks: map_all(checks, |it| Ok(DomainCheck { oid: self.oid(it.oid)?, ..it }))?,
+            named_types: map_all(named_types, |it| self.id(it))?,
+            not_null,
+            default_sql,
+        })
+    }
+
+    fn composite(&self, composite: CompositeDesc) -> Result<CompositeDesc> {
+        let CompositeDesc { relation_oid, attributes } = composite;
+        let attributes =
+            map_all(attributes, |it| Ok(AttributeDesc { ty: self.declared_type(it.ty)?, ..it }))?;
+        Ok(CompositeDesc { relation_oid: self.oid(relation_oid)?, attributes })
     }
 
     fn sequence(&self, sequence: SequenceDesc) -> Result<SequenceDesc> {
@@ -283,7 +324,7 @@ impl IdMap {
 
     fn column(&self, column: ColumnDesc) -> Result<ColumnDesc> {
         let ColumnDesc {
-            spec: TypeSpec { ty, typmod },
+            spec: TypeSpec { ty, typmod, domain },
             ref sequences,
             ref missing,
             id: _,
@@ -299,11 +340,22 @@ impl IdMap {
             collation: _,
         } = column;
         let sequences = map_all(sequences.clone(), |it| self.id(it))?;
-        let Some(of_enum) = ty.enum_type() else { return Ok(ColumnDesc { sequences, ..column }) };
-        let ty = SqlType::of_enum(self.type_oid(ty.oid())?, SqlType::Enum(of_enum).pg_name());
-        let oids = BTreeMap::from([(of_enum.oid(), self.oid(of_enum.oid())?)]);
-        let missing = missing.as_deref().map(|it| remap_datum(it, &oids)).transpose()?;
-        Ok(ColumnDesc { spec: TypeSpec { ty, typmod }, sequences, missing, ..column })
+        let spec = TypeSpec { ty, typmod, domain: self.type_oid(domain)? };
+        if ty.enum_type().is_none() {
+            return Ok(ColumnDesc { spec, sequences, ..column });
+        }
+        let (oid, name) = (self.type_oid(ty.oid())?, ty.element().pg_name());
+        let ty = match ty.element().is_row() {
+            true => SqlType::of_composite(oid, Some(name)),
+            false => SqlType::of_enum(oid, name),
+        };
+        // The fields of a composite value can have any other type.
+        let oids = self
+            .objects
+            .iter()
+            .filter_map(|(old, new)| Some((u32::try_from(*old).ok()?, u32::try_from(*new).ok()?)));
+        let missing = missing.as_deref().map(|it| remap_datum(it, &oids.collect())).transpose()?;
+        Ok(ColumnDesc { spec: TypeSpec { ty, ..spec }, sequences, missing, ..column })
     }
 
     /// Maps the elements of a table, given the old and the new OID of its primary index.

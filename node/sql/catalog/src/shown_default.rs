@@ -34,10 +34,12 @@ impl ColumnDesc {
         simple.unwrap_or_else(|| Style::plain(dialect).expression(&declared))
     }
 
-    /// Whether the catalogs of a dialect show a default. In PostgreSQL's, DEFAULT NULL is none.
+    /// Whether the catalogs of a dialect show a default. In PostgreSQL's, DEFAULT NULL is none,
+    /// unless it overrides that of a domain.
     pub fn shows_default(&self, dialect: Dialect) -> bool {
-        self.shown_default()
-            .is_some_and(|it| !dialect.rules().has_postgres_catalogs || it != "NULL")
+        self.shown_default().is_some_and(|it| {
+            !dialect.rules().has_postgres_catalogs || it != "NULL" || self.spec.domain != 0
+        })
     }
 }
 

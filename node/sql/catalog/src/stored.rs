@@ -152,7 +152,7 @@ struct WireColumn {
     /// Written from `Version::INDEXES` on.
     #[prost(uint64, repeated, tag = "9")]
     sequences: Vec<u64>,
-    /// The name of an enum type, for messages. Written from `Version::MIGRATIONS` on.
+    /// The name of a user's type, for messages. Written from `Version::MIGRATIONS` on.
     #[prost(string, optional, tag = "17")]
     enum_name: Option<String>,
     /// Written from `Version::MIGRATIONS` on.
@@ -167,6 +167,12 @@ struct WireColumn {
     /// Written from `Version::MIGRATIONS` on.
     #[prost(uint32, optional, tag = "19")]
     collation: Option<u32>,
+    /// The OID of a domain or of its array type. Written from `Version::V0_2` on.
+    #[prost(uint32, tag = "24")]
+    domain: u32,
+    /// Whether the user's type is composite. Written from `Version::V0_2` on.
+    #[prost(bool, tag = "25")]
+    is_composite: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -191,7 +197,10 @@ struct WireDropped {
 
 impl WireColumn {
     fn into_desc(self) -> Result<ColumnDesc> {
-        let of_enum = self.enum_name.as_ref().map(|it| SqlType::of_enum(self.type_oid, it));
+        let of_enum = self.enum_name.as_ref().map(|it| match self.is_composite {
+            true => SqlType::of_composite(self.type_oid, Some(it)),
+            false => SqlType::of_enum(self.type_oid, it),
+        });
         let ty = of_enum.or(SqlType::from_oid(self.type_oid)).ok_or_else(|| {
             corrupt_error("descriptor", format!("unknown type {}", self.type_oid))
         })?;
@@ -199,7 +208,7 @@ impl WireColumn {
             state: self.state(),
             id: self.id,
             name: self.name,
-            spec: TypeSpec { ty, typmod: self.typmod },
+            spec: TypeSpec { ty, typmod: self.typmod, domain: self.domain },
             nullable: self.nullable,
             default: self.default,
             hidden: self.hidden,
@@ -420,6 +429,8 @@ impl TableDesc {
             missing: c.missing.clone(),
             state: c.state.into(),
             collation: c.collation,
+            domain: c.spec.domain,
+            is_composite: c.spec.ty.element().is_row(),
         });
         let mut acl = self.acl.clone();
         acl.columns.retain(|it| self.column_with_id(it.column).is_some_and(ColumnDesc::is_public));

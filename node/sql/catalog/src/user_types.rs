@@ -1,13 +1,15 @@
-//! The lookup of enum types by name and by OID.
+//! The lookup of users' types by name and by OID, and of the types that they consist of.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdb_value::enums::EnumCatalog;
 use crdb_value::names::quote_ident;
-use crdb_value::{Result, SqlType};
+use crdb_value::{Fields, Result, SqlError, SqlType, TypeSpec};
 
 use super::enums::{EnumDesc, duplicate_type};
-use super::{CatalogData, Object, Resolved, SearchPath};
+use super::type_forms::{DeclaredType, DomainCheck, DomainDesc};
+use super::{CatalogData, Object, Resolved, SearchPath, duplicate_relation};
 
 impl CatalogData {
     pub fn enum_by_id(&self, id: u64) -> Option<&Arc<EnumDesc>> {
@@ -37,7 +39,11 @@ impl CatalogData {
     pub fn check_no_type(&self, schema: u64, name: &str) -> Result<()> {
         let hint = "A relation has an associated type of the same name, so you must use a name \
                     that doesn't conflict with any existing type.";
-        self.enum_named(schema, name).map_or(Ok(()), |_| Err(duplicate_type(name).with_hint(hint)))
+        match self.enum_named(schema, name) {
+            Some(ty) if ty.composite.is_some() => Err(duplicate_relation(name)),
+            Some(_) => Err(duplicate_type(name).with_hint(hint)),
+            None => Ok(()),
+        }
     }
 
     /// Lists the enums of a database, oldest first.
@@ -51,9 +57,115 @@ impl CatalogData {
         self.enum_named(schema, name).map(|it| it.ty()).or_else(array)
     }
 
-    /// Returns the built-in type, enum or array type with an OID.
+    /// Returns the type with an OID or, for a domain, its base type.
     pub fn type_by_oid(&self, oid: u32) -> Option<SqlType> {
-        SqlType::from_oid(oid).or_else(|| Some(self.enum_by_oid(oid)?.type_with_oid(oid)))
+        self.declared_spec(DeclaredType { oid, typmod: -1 }).map(|it| it.ty)
+    }
+
+    /// Fails if a parameter cannot be declared with a type. Nothing would check its domain.
+    pub fn check_parameter_type(&self, oid: u32) -> Result<()> {
+        if self.enum_by_oid(oid).is_none_or(|it| it.domain.is_none()) {
+            return Ok(());
+        }
+        Err(SqlError::unsupported("declaring a parameter with a domain")
+            .with_hint("Declare it with the base type, and cast it to the domain."))
+    }
+
+    /// Resolves a declared type. There are no arrays of domains over arrays.
+    pub fn declared_spec(&self, DeclaredType { oid, typmod }: DeclaredType) -> Option<TypeSpec> {
+        let Some(ty) = self.enum_by_oid(oid) else {
+            return SqlType::from_oid(oid).map(|ty| TypeSpec::new(ty, typmod));
+        };
+        let Some(domain) = &ty.domain else { return Some(TypeSpec::plain(ty.type_with_oid(oid))) };
+        let base = self.declared_spec(domain.base)?;
+        let ty = if oid == ty.oid() { base.ty } else { base.ty.array_of()? };
+        Some(TypeSpec { ty, domain: oid, ..base })
+    }
+
+    /// Returns the user's type that a column is declared with, or that of its elements.
+    pub fn declared_type(&self, column: TypeSpec) -> Option<&Arc<EnumDesc>> {
+        self.enum_by_oid(column.declared().0)
+    }
+
+    /// Returns the definition of the domain that a column is declared with. An array has none.
+    pub fn domain_of(&self, column: TypeSpec) -> Option<&DomainDesc> {
+        self.enum_by_id(column.domain.into())?.domain.as_ref()
+    }
+
+    /// Returns the types with these ids, and all that they use directly or not.
+    pub fn with_used_types(&self, ids: impl IntoIterator<Item = u64>) -> BTreeSet<u64> {
+        let (mut open, mut found) = (Vec::from_iter(ids), BTreeSet::new());
+        while let Some(id) = open.pop() {
+            if let Some(ty) = self.enum_by_id(id).filter(|_| found.insert(id)) {
+                open.extend(ty.used_types());
+            }
+        }
+        found
+    }
+
+    /// Lists a type and those that use it directly or not, each of which `follows` accepts as the
+    /// user of another.
+    pub fn with_dependent_types<'a>(
+        &'a self,
+        ty: &'a EnumDesc,
+        follows: impl Fn(&EnumDesc, u64) -> bool,
+    ) -> Vec<&'a EnumDesc> {
+        let (mut found, mut seen, mut at) = (vec![ty], BTreeSet::from([ty.id]), 0);
+        while let Some(id) = found.get(at).map(|it| it.id) {
+            let users = self.enums(ty.database).filter(|it| it.used_types().any(|it| it == id));
+            found.extend(users.filter(|it| follows(it, id) && seen.insert(it.id)).map(Arc::as_ref));
+            at += 1;
+        }
+        found
+    }
+
+    /// Lists a type and the domains that are based on it, directly or not.
+    pub fn with_derived_domains<'a>(&'a self, ty: &'a EnumDesc) -> Vec<&'a EnumDesc> {
+        self.with_dependent_types(ty, |user, used| {
+            user.domain.as_ref().is_some_and(|it| it.base.user_type() == Some(used))
+        })
+    }
+
+    /// Finds the composite type with an OID in `pg_class`.
+    pub fn composite_by_relation(&self, oid: u32) -> Option<&Arc<EnumDesc>> {
+        self.enums
+            .values()
+            .find(|it| it.composite.as_ref().is_some_and(|it| it.relation_oid == oid))
+    }
+
+    /// Finds a constraint of a domain by its OID.
+    pub fn domain_check(&self, oid: u32) -> Option<&DomainCheck> {
+        self.enums
+            .values()
+            .flat_map(|it| &it.domain)
+            .flat_map(|it| &it.checks)
+            .find(|it| it.oid == oid)
+    }
+
+    /// Returns what is needed to read the literals of a type.
+    pub fn input_catalog(&self, ty: &EnumDesc) -> Arc<dyn EnumCatalog> {
+        let ids = self.with_used_types([ty.id]);
+        let types = ids.into_iter().filter_map(|id| self.enum_by_id(id));
+        let types = types.map(|it| (it.oid(), (Arc::clone(it), self.composite_fields(it.oid()))));
+        Arc::new(InputCatalog(types.collect()))
+    }
+}
+
+/// Some types by OID, each with its fields if it is composite.
+#[derive(Debug)]
+struct InputCatalog(BTreeMap<u32, (Arc<EnumDesc>, Option<Fields>)>);
+
+impl EnumCatalog for InputCatalog {
+    fn enum_key(&self, ty: u32, label: &str) -> Option<&[u8]> {
+        self.0.get(&ty)?.0.enum_key(ty, label)
+    }
+
+    fn enum_label(&self, ty: u32, key: &[u8]) -> Option<&str> {
+        self.0.get(&ty)?.0.label(key)
+    }
+
+    fn composite_fields(&self, ty: u32) -> Option<Fields> {
+        self.0.get(&ty)?.1.clone()
     }
 }
 
@@ -64,6 +176,11 @@ impl EnumCatalog for CatalogData {
 
     fn enum_label(&self, ty: u32, key: &[u8]) -> Option<&str> {
         self.enum_by_oid(ty)?.label(key)
+    }
+
+    fn composite_fields(&self, ty: u32) -> Option<Fields> {
+        let attributes = self.enum_by_id(ty.into())?.composite.as_ref()?.attributes.iter();
+        attributes.map(|it| Some((it.name.clone(), self.declared_spec(it.ty)?))).collect()
     }
 }
 

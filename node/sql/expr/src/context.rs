@@ -7,6 +7,7 @@ use crdb_value::{
     Datum, Fields, FormatSettings, Result, Row, Semantics, SqlError, SqlState, SqlType,
 };
 
+use super::ValueCheck;
 use super::env::Env;
 use super::slot_rows::SlotRows;
 
@@ -28,6 +29,8 @@ pub struct Binding {
     pub result: SqlType,
     /// The fields of the result, if it is a record.
     pub fields: Option<Fields>,
+    /// The constraints that the call enforces, if it is the check of a domain.
+    pub check: Option<Arc<ValueCheck>>,
     /// The semantics of the dialect in which the call was written.
     pub semantics: Semantics,
 }
@@ -37,6 +40,7 @@ impl Binding {
         args: Vec::new(),
         result: SqlType::Unknown,
         fields: None,
+        check: None,
         semantics: Semantics::Cockroach,
     };
 

@@ -180,7 +180,9 @@ impl Expr {
             Self::IsNull(expr, negated) => {
                 Datum::Bool(match expr.eval_ref(ctx, row)?.as_ref() {
                     // Both tests apply to all fields, so a record can fail IS NULL and IS NOT NULL.
-                    Datum::Record(record) => {
+                    // A query's own tests of a composite value are calls, and the planner's ask
+                    // about the value as a whole.
+                    Datum::Record(record) if record.composite == 0 => {
                         record.values.iter().all(|it| it.is_null() != *negated)
                     }
                     value => value.is_null() != *negated,
@@ -277,7 +279,7 @@ impl Expr {
             }
             Self::Record(fields, items) => {
                 let values = eval_all(items, ctx, row)?;
-                checked_record(ctx, Record { fields: Arc::clone(fields), values })?
+                checked_record(ctx, Record { composite: 0, fields: Arc::clone(fields), values })?
             }
             Self::Let { values, body } => {
                 let bound = eval_all(values, ctx, row)?;

@@ -17,6 +17,7 @@ pub(crate) mod posix;
 pub mod program;
 mod regex;
 mod slot_rows;
+mod value_check;
 mod vars;
 mod walk;
 
@@ -32,6 +33,7 @@ pub use equality::is_identical;
 pub use eval::{eval_all, srf_not_allowed};
 pub(crate) use slot_rows::any_all;
 pub use slot_rows::{RowTest, SlotRows, compare_rows};
+pub use value_check::ValueCheck;
 pub use vars::{DUMPED_DIALECT, Vars};
 
 use crate::func::agg::AggKind;

@@ -163,7 +163,10 @@ impl<U> Expr<U> {
     fn has_enum_constant(&self) -> bool {
         self.any(&mut |e| match e {
             Self::Const(Datum::Array(array)) => array.elem.enum_type().is_some(),
-            e => matches!(e, Self::Const(Datum::Enum(..))),
+            e => {
+                matches!(e, Self::Const(Datum::Enum(..)))
+                    || matches!(e, Self::Const(Datum::Record(it)) if it.composite != 0)
+            }
         })
     }
 

@@ -2,12 +2,20 @@
 
 use crdb_settings::Version;
 use crdb_sql_catalog::{EnumDesc, SchemaDesc, SequenceDesc};
-use crdb_sql_plan::analyze::{Commented, commented};
+use crdb_sql_plan::analyze::{Commented, TypePart, commented};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast;
 use crdb_value::Result;
 
 use super::SchemaChanger;
+
+fn comment_of(ty: &mut EnumDesc, part: TypePart) -> Option<&mut Option<String>> {
+    Some(match part {
+        TypePart::Whole => &mut ty.comment,
+        TypePart::Check(at) => &mut ty.domain.as_mut()?.checks.get_mut(at)?.comment,
+        TypePart::Attribute(at) => &mut ty.composite.as_mut()?.attributes.get_mut(at)?.comment,
+    })
+}
 
 impl SchemaChanger {
     /// Runs COMMENT ON, and returns the notices.
@@ -29,8 +37,10 @@ impl SchemaChanger {
                 Commented::Schema(it) => {
                     edits.change.put_schema(&SchemaDesc { comment: text, ..it.clone() });
                 }
-                Commented::Type(it) => {
-                    edits.change.put_enum(&EnumDesc { comment: text, ..it.clone() })
+                Commented::Type(it, part) => {
+                    let mut ty = it.clone();
+                    comment_of(&mut ty, part).into_iter().for_each(|it| it.clone_from(&text));
+                    edits.change.put_enum(&ty);
                 }
                 Commented::Extension(database, name) => edits.edit_database(database, |database| {
                     let mut all = database.installed_extensions_mut().iter_mut();

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crdb_sql_catalog::type_forms::DomainDesc;
 use crdb_sql_catalog::{
     CatalogData, ColumnDesc, EnumDesc, Partitioning, TableDesc, dependents_error,
 };
@@ -33,16 +34,16 @@ fn names(catalog: &CatalogData, sql: &str, ty: &EnumDesc) -> bool {
 }
 
 fn uses(catalog: &CatalogData, table: &TableDesc, ty: &EnumDesc) -> bool {
-    table.columns.iter().any(|it| ty.is_used_by(it.spec.ty))
+    table.columns.iter().any(|it| ty.is_type_of(it.spec))
         || expressions(&mut table.clone()).any(|(sql, _)| names(catalog, sql, ty))
 }
 
 /// Whether a column has the type of an enum, or is computed with it.
 fn depends_on(catalog: &CatalogData, column: &ColumnDesc, ty: &EnumDesc) -> bool {
-    ty.is_used_by(column.spec.ty) || column.generated.iter().any(|sql| names(catalog, sql, ty))
+    ty.is_type_of(column.spec) || column.generated.iter().any(|sql| names(catalog, sql, ty))
 }
 
-/// Lists the columns of tables that cannot exist without an enum.
+/// Lists the columns of tables that cannot exist without a type, or without a domain over it.
 pub fn dependent_columns<'c>(
     catalog: &'c CatalogData,
     ty: &'c EnumDesc,
@@ -50,13 +51,15 @@ pub fn dependent_columns<'c>(
     // A materialized view goes as a whole, with what its query uses.
     let tables = catalog.tables(ty.database).filter(|it| !it.is_materialized());
     let columns = tables.flat_map(|table| table.columns.iter().map(move |it| (&**table, it)));
-    columns.filter(move |(_, it)| it.is_public() && depends_on(catalog, it, ty))
+    let types = catalog.with_derived_domains(ty);
+    columns
+        .filter(move |(_, it)| it.is_public() && types.iter().any(|ty| depends_on(catalog, it, ty)))
 }
 
 impl<'a> TableEdits<'a> {
     /// Lists the remaining tables that use an enum, oldest first. The change waits for their jobs,
     /// which may hold copies of their descriptors.
-    fn tables_using(&mut self, ty: &EnumDesc) -> Vec<&'a Arc<TableDesc>> {
+    pub(super) fn tables_using(&mut self, ty: &EnumDesc) -> Vec<&'a Arc<TableDesc>> {
         let snapshot = self.snapshot;
         let tables = snapshot.tables(ty.database).filter(|it| !self.is_dropped(it));
         let mut tables: Vec<_> = tables.filter(|it| uses(snapshot, it, ty)).collect();
@@ -89,6 +92,23 @@ impl<'a> TableEdits<'a> {
             pairs.filter_map(|((sql, _), new)| Some((sql, new?))).for_each(|(sql, new)| *sql = new);
         }
         Ok(())
+    }
+
+    /// Fails if the labels of an enum can be in a text that [`Self::follow_labels`] does not rewrite:
+    /// the expression of a domain, or the literal of a composite type.
+    pub(super) fn refuse_unknown_labels(&self, ty: &EnumDesc) -> Result<()> {
+        let has_text = |it: &&EnumDesc| {
+            it.composite.is_some() || it.domain.as_ref().is_some_and(|it| it.sql().next().is_some())
+        };
+        let Some(user) =
+            self.snapshot.with_dependent_types(ty, |_, _| true).into_iter().find(has_text)
+        else {
+            return Ok(());
+        };
+        Err(SqlError::unsupported(format!(
+            "renaming a value of an enum that type {} uses",
+            user.ty()
+        )))
     }
 
     /// Gives the literals in stored expressions and partitions the labels of `new`.
@@ -128,6 +148,17 @@ impl<'a> TableEdits<'a> {
         let snapshot = self.snapshot;
         if snapshot.enums(database).any(|it| rename(it).is_some()) {
             self.wait_for_alterations(database);
+        }
+        for old in snapshot.enums(database).filter(|it| it.domain.is_some()) {
+            let mut new = EnumDesc::clone(old);
+            for sql in new.domain.iter_mut().flat_map(DomainDesc::sql_mut) {
+                if let Some(renamed) = with_renamed_types(snapshot, database, sql, rename)? {
+                    *sql = renamed;
+                }
+            }
+            if new != **old {
+                self.change.put_enum(&new);
+            }
         }
         snapshot.tables(database).try_for_each(|table| {
             self.rewrite_expressions(table, |sql, _| {

@@ -1,14 +1,14 @@
-//! CREATE, ALTER and DROP TYPE. Each takes one catalog version, because no change of an enum
+//! CREATE, ALTER and DROP TYPE. Each takes one catalog version, because no change of a type
 //! changes the stored form of a value.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_keys::layout;
 use crdb_settings::Version;
 use crdb_sql_catalog::acl::{CREATE, ObjectKind};
 use crdb_sql_catalog::enums::EnumValue;
-use crdb_sql_catalog::{Access, CatalogData, EnumDesc, Rights, duplicate_type};
-use crdb_sql_plan::analyze::{display_name, find_enum, new_name, undefined_type};
+use crdb_sql_catalog::{Access, CatalogData, EnumDesc, Rights, dependents_error, duplicate_type};
+use crdb_sql_plan::analyze::{display_name, find_domain, new_name, undefined_type};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::{self, LabelPlace, TypeAction, TypeStatement};
 use crdb_value::enums::{FIRST_ENUM_OID, key_between};
@@ -75,33 +75,65 @@ impl SchemaChanger {
         info: &SessionInfo,
         statement: &TypeStatement,
     ) -> Result<Vec<String>> {
-        if matches!(statement, TypeStatement::Create { .. }) {
-            self.node.require_version(Version::MIGRATIONS, "enums").await?;
+        match statement {
+            TypeStatement::Create { .. } => {
+                self.node.require_version(Version::MIGRATIONS, "enums").await?
+            }
+            TypeStatement::CreateDomain(_) => {
+                self.node.require_version(Version::V0_2, "domains").await?
+            }
+            TypeStatement::CreateComposite(..) => {
+                self.node.require_version(Version::V0_2, "composite types").await?
+            }
+            _ => {}
         }
-        self.edit_schema(info, &|edits, rights| match statement {
-            TypeStatement::Create { name, if_not_exists, labels } => {
-                self.create_enum(edits, (info, rights), name, *if_not_exists, labels)
-            }
-            TypeStatement::Alter { name, action } => {
-                let ty = find_enum(&info.env.path, edits.snapshot, name)?;
-                let ty = ty.ok_or_else(|| undefined_type(name))?;
-                edits.alter_enum(info, ty.check(rights, Access::Owner)?, action)
-            }
-            TypeStatement::Drop { names, if_exists, behavior } => {
-                let cascade = *behavior == ast::DropBehavior::Cascade;
-                edits.drop_types(info, rights, names, *if_exists, cascade)
+        self.edit_schema(info, &|edits, rights| {
+            let snapshot = edits.snapshot;
+            let owned = |name, is_domain| {
+                let ty = find_domain(&info.env.path, snapshot, (name, is_domain))?;
+                ty.ok_or_else(|| undefined_type(name))?.check(rights, Access::Owner)
+            };
+            match statement {
+                TypeStatement::Create { name, if_not_exists, labels } => {
+                    self.create_type(edits, (info, rights), (name, *if_not_exists), |edits, ty| {
+                        edits.add_labels(info, ty, labels)
+                    })
+                }
+                TypeStatement::CreateDomain(create) => {
+                    self.create_type(edits, (info, rights), (&create.name, false), |edits, ty| {
+                        edits.new_domain(info, ty, create).map(|it| ty.domain = Some(it))
+                    })
+                }
+                TypeStatement::CreateComposite(name, attributes) => {
+                    self.create_type(edits, (info, rights), (name, false), |edits, ty| {
+                        edits.new_composite(info, ty, attributes).map(|it| ty.composite = Some(it))
+                    })
+                }
+                TypeStatement::Alter { name, action } => {
+                    edits.alter_enum(info, owned(name, false)?, action)
+                }
+                TypeStatement::AlterDomain(name, action) => {
+                    edits.alter_domain(info, owned(name, true)?, action)
+                }
+                TypeStatement::AlterAttributes(name, actions) => {
+                    edits.alter_attributes(info, owned(name, false)?, actions)
+                }
+                TypeStatement::Drop { is_domain, names, if_exists, behavior } => {
+                    let cascade = *behavior == ast::DropBehavior::Cascade;
+                    edits.drop_types(info, rights, (names, *is_domain), *if_exists, cascade)
+                }
             }
         })
         .await
     }
 
-    fn create_enum(
+    /// Creates a type, which `define` completes.
+    fn create_type(
         &self,
         edits: &mut TableEdits<'_>,
         (info, rights): (&SessionInfo, &Rights),
-        name: &ast::ObjectName,
-        if_not_exists: bool,
-        labels: &[String],
+        (name, if_not_exists): (&ast::ObjectName, bool),
+        define: impl FnOnce(&mut TableEdits<'_>, &mut EnumDesc) -> Result<()>,
     ) -> Result<()> {
         let snapshot = edits.snapshot;
         let name =
@@ -122,6 +154,19 @@ impl SchemaChanger {
             name: name.name,
             ..EnumDesc::default()
         };
+        define(edits, &mut ty)?;
+        edits.change.put_enum(&ty);
+        Ok(())
+    }
+}
+
+impl TableEdits<'_> {
+    fn add_labels(
+        &mut self,
+        info: &SessionInfo,
+        ty: &mut EnumDesc,
+        labels: &[String],
+    ) -> Result<()> {
         let mut seen = BTreeSet::new();
         for label in labels {
             if !seen.insert(label) {
@@ -132,14 +177,11 @@ impl SchemaChanger {
                 ));
             }
             let end = ty.values.len();
-            edits.add_value(info, &mut ty, end, label)?;
+            self.add_value(info, ty, end, label)?;
         }
-        edits.change.put_enum(&ty);
         Ok(())
     }
-}
 
-impl TableEdits<'_> {
     fn add_value(
         &mut self,
         info: &SessionInfo,
@@ -179,6 +221,10 @@ impl TableEdits<'_> {
         Self::check_not_region_type(old)?;
         let mut new = old.clone();
         match action {
+            TypeAction::AddValue { .. } | TypeAction::RenameValue(..) if !old.is_enum() => {
+                let message = format!("{} is not an enum", old.ty());
+                return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+            }
             TypeAction::AddValue { label, if_not_exists, .. } if old.position(label).is_some() => {
                 let error = duplicate_label(label);
                 self.notices.push(format!("{}, skipping", error.message));
@@ -199,6 +245,7 @@ impl TableEdits<'_> {
                     return Err(duplicate_label(to));
                 }
                 value.into_iter().for_each(|value| value.label.clone_from(to));
+                self.refuse_unknown_labels(old)?;
                 self.follow_labels(info, &new)?;
             }
             TypeAction::Rename(name) => {
@@ -225,18 +272,19 @@ impl TableEdits<'_> {
         &mut self,
         info: &SessionInfo,
         rights: &Rights,
-        names: &[ast::ObjectName],
+        (names, is_domain): (&[ast::ObjectName], bool),
         if_exists: bool,
         cascade: bool,
     ) -> Result<()> {
-        let mut seen = BTreeSet::new();
+        let (mut seen, mut types) = (BTreeSet::new(), Vec::new());
         for name in names {
-            match unless_missing(find_enum(&info.env.path, self.snapshot, name), if_exists)?
-                .flatten()
+            match unless_missing(
+                find_domain(&info.env.path, self.snapshot, (name, is_domain)),
+                if_exists,
+            )?
+            .flatten()
             {
-                Some(ty) if seen.insert(ty.id()) => {
-                    self.drop_enum(ty.check(rights, Access::Drop)?, cascade)?
-                }
+                Some(ty) if seen.insert(ty.id()) => types.push(ty.check(rights, Access::Drop)?),
                 Some(_) => {}
                 None if if_exists => {
                     let name = display_name(name);
@@ -245,11 +293,39 @@ impl TableEdits<'_> {
                 None => return Err(undefined_type(name)),
             }
         }
-        Ok(())
+        self.drop_together(&types, cascade)
     }
 
-    /// Drops an enum. Without `cascade`, fails if a table or view that stays uses it.
-    pub(super) fn drop_enum(&mut self, ty: &EnumDesc, cascade: bool) -> Result<()> {
+    /// Drops types, which may use each other. With `cascade`, also drops the domains over them.
+    pub(super) fn drop_together(&mut self, types: &[&EnumDesc], cascade: bool) -> Result<()> {
+        let snapshot = self.snapshot;
+        let mut all = BTreeMap::from_iter(types.iter().map(|it| (it.id, *it)));
+        for derived in
+            types.iter().filter(|_| cascade).flat_map(|it| snapshot.with_derived_domains(it))
+        {
+            if all.insert(derived.id, derived).is_none() {
+                self.notices.push(format!("drop cascades to type {}", derived.ty()));
+            }
+        }
+        for ty in all.values() {
+            let mut staying = snapshot.enums(ty.database).filter(|it| !all.contains_key(&it.id));
+            let Some(user) = staying.find(|it| it.used_types().any(|id| id == ty.id)) else {
+                continue;
+            };
+            let object = format!("type {}", ty.ty());
+            let line = format!("type {} depends on {object}", user.ty());
+            return Err(match cascade {
+                true => SqlError::unsupported("this cascade from a type")
+                    .with_detail(line)
+                    .with_hint("Change or drop it first."),
+                false => dependents_error(&object, &[line]),
+            });
+        }
+        all.values().try_for_each(|ty| self.drop_enum(ty, cascade))
+    }
+
+    /// Drops one type. Without `cascade`, fails if a table or view that stays uses it.
+    fn drop_enum(&mut self, ty: &EnumDesc, cascade: bool) -> Result<()> {
         if self.snapshot.regions(ty.database).is_some() {
             Self::check_not_region_type(ty)?;
         }

@@ -65,6 +65,7 @@ mod table_edits;
 mod temporary;
 mod topology;
 mod truncate;
+mod type_definitions;
 pub mod upgrade;
 mod views;
 mod wait;

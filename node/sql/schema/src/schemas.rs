@@ -149,8 +149,8 @@ impl TableEdits<'_> {
                 self.drop_views_of(relation.id, &relation.described(), true)?;
             }
             self.drop_relations(&tables, &Vec::from_iter(sequences.map(|it| &**it)))?;
-            let mut types = snapshot.enums(database).filter(|it| is_dropped(it.schema));
-            types.try_for_each(|ty| self.drop_enum(ty, true))?;
+            let types = snapshot.enums(database).filter(|it| is_dropped(it.schema));
+            self.drop_together(&Vec::from_iter(types.map(Arc::as_ref)), true)?;
             let stored = schemas.iter().filter(|it| !it.is_initial());
             self.change.writes.extend(stored.map(|it| (layout::descriptor_key(it.id), None)));
             let Some(before) = snapshot.database_by_id(database) else { continue };

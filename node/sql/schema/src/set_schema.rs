@@ -6,7 +6,7 @@ use crdb_sql_catalog::{
     Access, CatalogData, EnumDesc, Rights, SchemaDesc, SequenceDesc, TableDesc, TableName,
     undefined_table,
 };
-use crdb_sql_plan::analyze::{find_enum, target_schema, undefined_type};
+use crdb_sql_plan::analyze::{find_domain, target_schema, undefined_type};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::MovedKind;
@@ -78,7 +78,8 @@ impl TableEdits<'_> {
         rights: &Rights,
         set: &ast::SetSchema,
     ) -> Result<()> {
-        let ty = find_enum(&info.env.path, self.snapshot, &set.name)?;
+        let ty =
+            find_domain(&info.env.path, self.snapshot, (&set.name, set.kind == MovedKind::Domain))?;
         let ty = ty.ok_or_else(|| undefined_type(&set.name))?.check(rights, Access::Owner)?;
         let (name, shown) = (ty.name.clone(), ty.name.clone());
         let name = TableName { database: ty.database, schema: ty.schema, name, shown };
@@ -118,7 +119,7 @@ impl SchemaChanger {
         self.node.require_version(Version::MIGRATIONS, "schemas").await?;
         let info = statement.info;
         let known = info.env.catalog.as_ref().and_then(|it| it.table(name.schema, &name.name));
-        if set.kind == MovedKind::Type {
+        if matches!(set.kind, MovedKind::Type | MovedKind::Domain) {
             return self
                 .edit_schema(info, &|edits, rights| edits.move_type(info, rights, set))
                 .await;

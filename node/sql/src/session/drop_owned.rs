@@ -145,9 +145,12 @@ fn drop_statement(kind: &str, names: Vec<ObjectName>, behavior: DropBehavior) ->
                 behavior,
             }))
         }
-        "type" => {
-            Statement::Type(Box::new(ast::TypeStatement::Drop { names, if_exists, behavior }))
-        }
+        "type" => Statement::Type(Box::new(ast::TypeStatement::Drop {
+            is_domain: false,
+            names,
+            if_exists,
+            behavior,
+        })),
         "table" => Statement::DropTable(ast::DropTable { names, if_exists, behavior }),
         _ => Statement::DropSequence(ast::DropSequence { names, if_exists, behavior }),
     }

@@ -45,6 +45,7 @@ pub(super) fn given_types(
                 .with_hint("Send the parameter as text with type 0.")
         }),
     };
+    oids.iter().try_for_each(|oid| snapshot.check_parameter_type(*oid))?;
     oids.iter().map(resolve).collect()
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_sql_catalog::{Access, CatalogData, LockMode, TableName};
-use crdb_sql_plan::analyze::find_enum;
+use crdb_sql_plan::analyze::find_domain;
 use crdb_sql_runtime::kv::retry_error;
 use crdb_sql_schema::{SchemaStatement, dependent_columns};
 use crdb_sqlfront::ast::{AlterTableAction, DropBehavior, Ident, ObjectName, TypeStatement};
@@ -31,8 +31,8 @@ impl Session {
     ) -> Result<Vec<String>> {
         let (node, had_txn) = (Arc::clone(&self.services), self.txn.is_some());
         let columns = match statement {
-            TypeStatement::Drop { names, behavior: DropBehavior::Cascade, .. } => {
-                Box::pin(self.lock_dependent_columns(names, source)).await?
+            TypeStatement::Drop { is_domain, names, behavior: DropBehavior::Cascade, .. } => {
+                Box::pin(self.lock_dependent_columns((names, *is_domain), source)).await?
             }
             _ => Vec::new(),
         };
@@ -65,7 +65,7 @@ impl Session {
     /// transaction for the locks if there is none.
     async fn lock_dependent_columns(
         &mut self,
-        names: &[ObjectName],
+        names: (&[ObjectName], bool),
         Source { cancel, .. }: Source<'_>,
     ) -> Result<Vec<DependentColumn>> {
         let mut locked = BTreeSet::new();
@@ -85,10 +85,12 @@ impl Session {
     fn columns_of_types(
         &self,
         catalog: &CatalogData,
-        names: &[ObjectName],
+        (names, is_domain): (&[ObjectName], bool),
     ) -> Result<Vec<DependentColumn>> {
         let (env, mut found) = (&self.info.env, Vec::new());
-        for ty in names.iter().filter_map(|it| find_enum(&env.path, catalog, it).ok()?) {
+        for ty in
+            names.iter().filter_map(|it| find_domain(&env.path, catalog, (it, is_domain)).ok()?)
+        {
             let ty = ty.check(&env.rights, Access::Drop)?;
             for (table, column) in dependent_columns(catalog, ty) {
                 let column = Ident::synthetic(column.name.as_str());

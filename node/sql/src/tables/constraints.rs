@@ -8,6 +8,7 @@ use crdb_sql_catalog::shown::ShownConstraint;
 use crdb_sql_catalog::{CatalogData, SearchPath, TableDesc};
 use crdb_value::{Datum, Row, SqlType as S};
 
+use super::user_types::domain_constraints;
 use super::virtual_table::{Listing, int, oid, text, yes_or_no};
 
 impl Listing<'_> {
@@ -83,7 +84,7 @@ pub(super) fn constraints(listing: &Listing<'_>) -> Vec<Row> {
             check.map_or(Datum::Null, |it| text(Style::plain(listing.dialect()).expression(it))),
         ]
     });
-    rows.collect()
+    rows.chain(domain_constraints(listing)).collect()
 }
 
 pub(super) fn table_constraints(listing: &Listing<'_>) -> Vec<Row> {
@@ -181,7 +182,11 @@ pub(super) fn check_constraints(listing: &Listing<'_>) -> Vec<Row> {
         row.push(text(format!("({})", style.expression(&check.expression))));
         row
     });
-    rows.collect()
+    let of_domains = listing.domain_checks().map(|(ty, check)| {
+        let clause = text(format!("({})", style.domain_condition(&check.expression)));
+        vec![listing.database(), listing.schema(ty.schema), text(check.name.as_str()), clause]
+    });
+    rows.chain(of_domains).collect()
 }
 
 /// The rows of SHOW CONSTRAINTS, in name order.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crdb_sql_catalog::shown::ShownConstraint;
-use crdb_sql_catalog::{TableDesc, ViewDesc, class, default_oid, index_oid};
+use crdb_sql_catalog::{EnumDesc, TableDesc, ViewDesc, class, default_oid, index_oid};
 use crdb_value::{Row, SqlType as S};
 
 use super::enums::listed_enums;
@@ -70,6 +70,7 @@ fn dependencies(listing: &Listing<'_>) -> Vec<Row> {
         let own = Address(class::TYPE, ty.oid(), 0);
         rows.push(own.on(schema(ty.schema), NORMAL));
         rows.push(Address(class::TYPE, ty.ty().array_oid(), 0).on(own, INTERNAL));
+        of_type_parts(ty, &mut rows);
     }
     for table in listing.tables_and_views() {
         rows.push(Address::relation(table.oid()).on(schema(table.schema), NORMAL));
@@ -91,10 +92,32 @@ fn dependencies(listing: &Listing<'_>) -> Vec<Row> {
     rows
 }
 
+/// Adds the dependencies of a domain or a composite type.
+fn of_type_parts(ty: &EnumDesc, rows: &mut Vec<Row>) {
+    let of = |oid| Address(class::TYPE, oid, 0);
+    let own = of(ty.oid());
+    if let Some(domain) = &ty.domain {
+        let named = domain.named_types.iter().filter_map(|id| u32::try_from(*id).ok());
+        let used = domain.base.user_type().map(|_| domain.base.oid).into_iter().chain(named);
+        rows.extend(used.map(|it| own.on(of(it), NORMAL)));
+        rows.extend(
+            domain.checks.iter().map(|it| Address(class::CONSTRAINT, it.oid, 0).on(own, AUTOMATIC)),
+        );
+    }
+    if let Some(composite) = &ty.composite {
+        rows.push(Address::relation(composite.relation_oid).on(own, INTERNAL));
+        let numbered = composite.attributes.iter().zip(1..);
+        for (attribute, number) in numbered.filter(|(it, _)| it.ty.user_type().is_some()) {
+            let column = Address(class::RELATION, composite.relation_oid, number);
+            rows.push(column.on(of(attribute.ty.oid), NORMAL));
+        }
+    }
+}
+
 fn of_columns(listing: &Listing<'_>, table: &TableDesc, rows: &mut Vec<Row>) {
     for (at, column) in table.shown_columns(listing.dialect()) {
-        if column.spec.ty.enum_type().is_some() {
-            let ty = Address(class::TYPE, column.spec.ty.oid(), 0);
+        if column.spec.user_types().next().is_some() {
+            let ty = Address(class::TYPE, column.spec.declared().0, 0);
             rows.push(Address::column(table, column.id).on(ty, NORMAL));
         }
         if column.shows_default(listing.dialect()) {

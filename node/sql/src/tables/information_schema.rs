@@ -1,10 +1,11 @@
 //! The `information_schema` tables.
 
 use crdb_sql_catalog::definition::Style;
-use crdb_sql_catalog::{ColumnDesc, SequenceDesc};
+use crdb_sql_catalog::{ColumnDesc, EnumDesc, SequenceDesc};
 use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
-use crdb_value::{Datum, Row, SqlType as S, interval};
+use crdb_value::{Datum, Row, SqlType as S, TypeSpec, interval};
 
+use super::user_types::spec_of;
 use super::virtual_table::{Key, Keys, Listing, Rows, VirtualTable, int, text, yes_or_no};
 use super::{constraints, schemas};
 
@@ -137,15 +138,17 @@ fn all_tables(listing: &Listing<'_>) -> Vec<Row> {
 }
 
 /// Returns a row of `columns`. `identity` is the sequence of an identity column.
-fn column(
+pub(super) fn column(
     listing: &Listing<'_>,
     (schema, table, is_updatable): (&str, &str, bool),
     at: usize,
     c: &ColumnDesc,
     identity: Option<&SequenceDesc>,
 ) -> Row {
-    let ty = c.spec.ty;
-    let (precision, radix, scale) = match (c.spec.precision_scale(), ty) {
+    let domain = listing.catalog.enum_by_id(c.spec.domain.into());
+    let (spec, is_nullable) = shown_type(listing, c);
+    let ty = spec.ty;
+    let (precision, radix, scale) = match (spec.precision_scale(), ty) {
         (Some((p, s)), _) => (int(p), int(10), int(s)),
         (None, S::Numeric) => (Datum::Null, int(10), Datum::Null),
         (None, S::Int2) => (int(16), int(2), int(0)),
@@ -158,11 +161,11 @@ fn column(
     let digits_of_seconds = match ty {
         S::Date => int(0),
         S::Time | S::TimeTz | S::Timestamp | S::TimestampTz | S::Interval => {
-            int(c.spec.fraction().unwrap_or(6))
+            int(spec.fraction().unwrap_or(6))
         }
         _ => Datum::Null,
     };
-    let modifier = (ty == S::Interval).then(|| interval::typmod_text(c.spec.typmod));
+    let modifier = (ty == S::Interval).then(|| interval::typmod_text(spec.typmod));
     let fields = modifier.and_then(|it| it.strip_prefix(' ').map(str::to_ascii_uppercase));
     let mut row = vec![
         listing.database(),
@@ -171,20 +174,20 @@ fn column(
         text(c.name.as_str()),
         int(at + 1),
         listing.default_text(c).map_or(Datum::Null, text),
-        yes_or_no(c.nullable),
+        yes_or_no(is_nullable),
         match ty {
             S::Array(_) => text("ARRAY"),
-            S::Enum(_) => text("USER-DEFINED"),
+            S::Enum(_) | S::Composite(_) => text("USER-DEFINED"),
             _ => text(ty.format_name()),
         },
-        c.spec.max_chars().or(c.spec.max_bits()).map_or(Datum::Null, int),
+        spec.max_chars().or(spec.max_bits()).map_or(Datum::Null, int),
         precision,
         scale,
         text(ty.pg_name()),
         yes_or_no(c.hidden),
-        text(c.spec.crdb_name()),
+        text(spec.crdb_name()),
         // Up to four bytes a character.
-        c.spec.max_chars().map_or(Datum::Null, |chars| int(chars.saturating_mul(4))),
+        spec.max_chars().map_or(Datum::Null, |chars| int(chars.saturating_mul(4))),
         radix,
         digits_of_seconds,
         fields.map_or(Datum::Null, text),
@@ -213,7 +216,36 @@ fn column(
     let options = options.unwrap_or_default();
     row.resize(COLUMNS.len() - options.len(), Datum::Null);
     row.extend(options);
+    domain.into_iter().for_each(|it| set_domain(listing, &mut row, it));
     row
+}
+
+fn position(name: &str) -> Option<usize> {
+    COLUMNS.iter().position(|(it, _)| *it == name)
+}
+
+/// Returns a value in a row of `columns`, or NULL if that has no column of this name.
+pub(super) fn value_in(row: &[Datum], name: &str) -> Datum {
+    position(name).and_then(|at| row.get(at)).cloned().unwrap_or_default()
+}
+
+/// Returns the type that `columns` shows, and whether it accepts NULL. As in PostgreSQL, that looks
+/// through one domain.
+fn shown_type(listing: &Listing<'_>, column: &ColumnDesc) -> (TypeSpec, bool) {
+    let domain = listing.catalog.domain_of(column.spec);
+    let spec = domain.map_or(column.spec, |it| spec_of(listing.catalog, it.base));
+    let named = listing.catalog.enum_by_oid(spec.domain).map(|it| it.type_with_oid(spec.domain));
+    (named.map_or(spec, TypeSpec::plain), column.nullable && domain.is_none_or(|it| !it.not_null))
+}
+
+fn set_domain(listing: &Listing<'_>, row: &mut Row, domain: &EnumDesc) {
+    let values = [listing.database(), listing.schema(domain.schema), text(domain.name.as_str())];
+    for (name, value) in ["domain_catalog", "domain_schema", "domain_name"].into_iter().zip(values)
+    {
+        if let Some(slot) = position(name).and_then(|at| row.get_mut(at)) {
+            *slot = value;
+        }
+    }
 }
 
 /// The columns of `information_schema.columns`.
@@ -248,7 +280,7 @@ const COLUMNS: &[(&str, S)] = &[
     ("dtd_identifier", S::Name),
     ("is_self_referencing", S::Text),
     ("identity_cycle", S::Text),
-    // The columns up to `identity_start` are always NULL, except those of a collation.
+    // The columns up to `identity_start` are NULL, except those of a collation or a domain.
     ("column_comment", S::Text),
     ("character_set_catalog", S::Name),
     ("character_set_schema", S::Name),
@@ -284,7 +316,7 @@ fn columns(listing: &Listing<'_>) -> Vec<Row> {
     }
     for t in &listing.virtuals {
         for (i, (name, ty)) in t.columns.iter().enumerate() {
-            let c = ColumnDesc::new(0, (*name).to_owned(), crdb_value::TypeSpec::plain(*ty));
+            let c = ColumnDesc::new(0, (*name).to_owned(), TypeSpec::plain(*ty));
             rows.push(column(listing, (t.schema, t.name, false), i, &c, None));
         }
     }

@@ -45,7 +45,11 @@ impl CatalogNames {
             SchemaRef::Stored(id) if self.path.is_foreign(&self.catalog, id) => None,
             SchemaRef::Stored(id) => {
                 let oid = self.catalog.relation_id(id, name).and_then(|id| u32::try_from(id).ok());
-                oid.or_else(|| self.index_oid(id, name))
+                let composite = || {
+                    let ty = self.catalog.enum_by_id(self.catalog.resolve_enum(id, name)?.id())?;
+                    Some(ty.composite.as_ref()?.relation_oid)
+                };
+                oid.or_else(|| self.index_oid(id, name)).or_else(composite)
             }
         }
     }
@@ -79,7 +83,9 @@ impl RelationNames for CatalogNames {
             || self.catalog.sequence_by_id(oid.into()).map(|it| stored(it.schema(), &it.name));
         let index =
             || self.catalog.shown_index(oid).map(|(table, it)| stored(table.schema, &it.name));
-        table.or_else(sequence).or_else(index).or_else(|| {
+        let composite =
+            || self.catalog.composite_by_relation(oid).map(|it| stored(it.schema, &it.name));
+        table.or_else(sequence).or_else(index).or_else(composite).or_else(|| {
             let table = registry::all().find(|table| table.oid == oid)?;
             Some(self.text(SchemaRef::BuiltIn(table.schema), table.name))
         })

@@ -30,6 +30,7 @@ fn of_version_15() -> impl Iterator<Item = &'static VirtualTable> {
         .chain(roles::OF_VERSION_15)
         .chain(extensions::OF_VERSION_15)
         .chain(super::time_zones::TABLES)
+        .chain(super::domains::TABLES)
         .chain(absent::OF_VERSION_15)
 }
 

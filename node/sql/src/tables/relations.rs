@@ -13,6 +13,7 @@ use super::acl::{acl_column, owner_oid};
 use super::added_columns;
 use super::indexes::{access_method, key_name, key_type};
 use super::types::alignment;
+use super::user_types::spec_of;
 use super::virtual_table::{Listing, int, oid, text};
 
 /// The columns of a sequence that is read as a table.
@@ -30,6 +31,8 @@ struct Class<'a> {
     namespace: u32,
     kind: &'a str,
     access_method: u32,
+    /// The OID of a composite type.
+    row_type: u32,
     columns: usize,
     checks: usize,
     rows: Option<u64>,
@@ -50,14 +53,14 @@ impl<'a> Class<'a> {
 
     #[expect(clippy::cast_precision_loss, reason = "reltuples is an estimate")]
     fn row(self, listing: &Listing<'_>) -> Row {
-        let privileges = self.acl.filter(|_| !matches!(self.kind, "i" | "I"));
+        let privileges = self.acl.filter(|_| !matches!(self.kind, "i" | "I" | "c"));
         let is_temporary = self.schema.is_some_and(|id| listing.catalog.is_temporary(id));
         let no = || Datum::Bool(false);
         vec![
             oid(self.oid),
             text(self.name),
             oid(self.schema.map_or(self.namespace, |id| listing.catalog.schema_oid(id))),
-            oid(0),
+            oid(self.row_type),
             self.acl.map_or(oid(ROOT_OID), owner_oid),
             oid(self.access_method),
             oid(0),
@@ -74,7 +77,7 @@ impl<'a> Class<'a> {
             Datum::Bool(self.table.is_some_and(TableDesc::has_row_security)),
             Datum::Bool(self.table.is_some_and(TableDesc::forces_row_security)),
             Datum::Bool(self.is_partition),
-            text(if self.kind == "v" && self.schema.is_some() { "n" } else { "d" }),
+            text(if matches!(self.kind, "v" | "c") && self.schema.is_some() { "n" } else { "d" }),
             self.table.and_then(|it| it.view.as_ref()).map_or(Datum::Null, view_options),
             self.table
                 .and_then(|it| it.partition_bound_text(&listing.info.env.format))
@@ -168,6 +171,11 @@ pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
             .row(listing),
         );
     }
+    for (ty, composite) in listing.composites() {
+        let class = Class::new(composite.relation_oid, &ty.name, "c", composite.attributes.len());
+        let (row_type, acl, schema) = (ty.oid(), Some(&ty.acl), Some(ty.schema));
+        rows.push(Class { row_type, acl, schema, ..class }.row(listing));
+    }
     for table in &listing.virtuals {
         let namespace = schema_oid(table.schema).unwrap_or(INFORMATION_SCHEMA_OID);
         let kind = if table.is_base_table(listing.dialect()) { "r" } else { "v" };
@@ -211,16 +219,16 @@ impl<'a> Attribute<'a> {
     }
 
     fn row(self, relation: u32, at: usize) -> Row {
-        let ty = self.spec.ty;
+        let (ty, (declared, typmod)) = (self.spec.ty, self.spec.declared());
         vec![
             oid(relation),
             text(self.name),
-            oid(if self.dropped { 0 } else { ty.oid() }),
+            oid(if self.dropped { 0 } else { declared }),
             int(-1),
             int(ty.typlen()),
             int(at + 1),
             int(i64::from(matches!(ty, S::Array(_)))),
-            int(self.spec.typmod),
+            int(typmod),
             Datum::Bool(self.not_null),
             Datum::Bool(self.has_default),
             text(match self.identity {
@@ -280,6 +288,12 @@ pub(super) fn attributes(listing: &Listing<'_>) -> Vec<Row> {
             for (at, (name, spec)) in columns.enumerate() {
                 rows.push(Attribute::new(&name, spec).row(index.oid, at));
             }
+        }
+    }
+    for (_, composite) in listing.composites() {
+        for (at, attribute) in composite.attributes.iter().enumerate() {
+            let spec = spec_of(listing.catalog, attribute.ty);
+            rows.push(Attribute::new(&attribute.name, spec).row(composite.relation_oid, at));
         }
     }
     let sequences =

@@ -57,8 +57,13 @@ fn column(
     let generated =
         column.generated.as_ref().map(|it| format!(" GENERATED ALWAYS AS ({it}) STORED"));
     let value = generated.unwrap_or(value);
-    let schema = catalog.enum_of(column.spec.ty).map(|it| catalog.schema_name(it.schema));
-    let ty = schema.map(|it| quote_ident(it) + ".").unwrap_or_default() + &column.spec.crdb_name();
+    let ty = catalog.declared_type(column.spec).map_or_else(
+        || column.spec.crdb_name(),
+        |it| {
+            let name = it.type_with_oid(column.spec.declared().0).crdb_name();
+            format!("{}.{name}", quote_ident(catalog.schema_name(it.schema)))
+        },
+    );
     let collation = column.collation.and_then(crdb_sql_catalog::collation::name);
     let collation = collation.map(|it| format!(" COLLATE {}", quote_ident(it))).unwrap_or_default();
     format!("{} {ty}{collation}{hidden} {null}{value}", quote_ident(&column.name))

@@ -1,5 +1,6 @@
 //! `pg_type` and `pg_proc`: the types, and the functions that read and write them.
 
+use crdb_sql_catalog::type_forms::DomainDesc;
 use crdb_sql_expr::func::procs;
 use crdb_sql_expr::func::procs::IoFunction;
 use crdb_sql_runtime::context::SessionInfo;
@@ -8,6 +9,7 @@ use crdb_value::{Category, Datum, Result, Row, SqlType as S};
 
 use super::acl::owner_oid;
 use super::enums::listed_enums;
+use super::user_types::{domain_default, spec_of};
 use super::virtual_table::{VirtualTable, char1, int, oid, table, text};
 
 /// Object id of the language in which PostgreSQL's own functions are written.
@@ -90,11 +92,19 @@ pub(super) const TABLES: &[VirtualTable] = &[
 
 fn types(info: &SessionInfo) -> Result<Vec<Row>> {
     let all = S::scalars().iter().flat_map(|ty| [Some(*ty), ty.array_of()]).flatten();
-    let mut rows: Vec<Row> = all.map(|ty| type_row(ty, PG_CATALOG_OID, oid(ROOT_OID))).collect();
+    let mut rows: Vec<Row> =
+        all.map(|ty| TypeRow::of(ty).row(PG_CATALOG_OID, oid(ROOT_OID))).collect();
+    let Some(catalog) = &info.env.catalog else { return Ok(rows) };
     for desc in listed_enums(info) {
-        let schema = info.env.catalog.as_ref().map_or(0, |it| it.schema_oid(desc.schema));
-        let types = [desc.ty()].into_iter().chain(desc.ty().array_of());
-        rows.extend(types.map(|ty| type_row(ty, schema, owner_oid(&desc.acl))));
+        let mut own = TypeRow::of(desc.ty());
+        own.relation = desc.composite.as_ref().map_or(0, |it| it.relation_oid);
+        if let Some(domain) = &desc.domain {
+            (own.values, own.domain) = (spec_of(catalog, domain.base).ty, Some(domain));
+            own.default = domain_default(info, catalog, domain);
+        }
+        let array = desc.ty().array_of().map(TypeRow::of);
+        let rest = |it: TypeRow<'_>| it.row(catalog.schema_oid(desc.schema), owner_oid(&desc.acl));
+        rows.extend([own].into_iter().chain(array).map(rest));
     }
     Ok(rows)
 }
@@ -109,8 +119,20 @@ pub(super) fn alignment(ty: S) -> &'static str {
     }
 }
 
-fn type_row(ty: S, schema: u32, owner: Datum) -> Row {
-    let category = match ty.category() {
+/// The values that differ between rows of `pg_type`.
+struct TypeRow<'a> {
+    ty: S,
+    /// The type of the values, which for a domain is the base type.
+    values: S,
+    /// The OID of a composite type in `pg_class`, or 0.
+    relation: u32,
+    domain: Option<&'a DomainDesc>,
+    default: Datum,
+}
+
+fn category_code(ty: S) -> &'static str {
+    match ty.category() {
+        _ if matches!(ty, S::Composite(_)) => "C",
         Category::Unknown => "X",
         Category::Boolean => "B",
         Category::Numeric => "N",
@@ -122,50 +144,62 @@ fn type_row(ty: S, schema: u32, owner: Datum) -> Row {
         Category::Network => "I",
         Category::BitString => "V",
         Category::User => "U",
-    };
-    let elem = match ty.vector_as_array() {
-        S::Array(elem) => elem.oid(),
-        _ => 0,
-    };
-    let length = ty.typlen();
-    let function = |wanted| oid(procs::io_function_oid(ty, wanted));
-    vec![
-        oid(ty.oid()),
-        text(ty.pg_name()),
-        oid(schema),
-        owner,
-        int(length),
-        Datum::Bool((1..=8).contains(&length)),
-        char1(match ty {
-            S::Unknown | S::Void | S::Record => "p",
-            S::Enum(_) => "e",
-            _ => "b",
-        }),
-        char1(category),
-        Datum::Bool(ty.is_preferred()),
-        Datum::Bool(true),
-        char1(","),
-        oid(0),
-        oid(elem),
-        oid(ty.array_oid()),
-        function(IoFunction::Input),
-        function(IoFunction::Output),
-        function(IoFunction::Receive),
-        function(IoFunction::Send),
-        oid(0),
-        oid(0),
-        oid(0),
-        char1(alignment(ty)),
-        char1(if length < 0 { "x" } else { "p" }),
-        Datum::Bool(false),
-        oid(0),
-        int(-1),
-        int(0),
-        oid(if ty.is_string() { 100 } else { 0 }),
-        Datum::Null,
-        Datum::Null,
-        Datum::Null,
-    ]
+    }
+}
+
+impl TypeRow<'_> {
+    fn of(ty: S) -> Self {
+        Self { ty, values: ty, relation: 0, domain: None, default: Datum::Null }
+    }
+
+    fn row(self, schema: u32, owner: Datum) -> Row {
+        let Self { ty, values, relation, domain, default } = self;
+        let elem = match ty.vector_as_array() {
+            S::Array(elem) => elem.oid(),
+            _ => 0,
+        };
+        let length = values.typlen();
+        let function = |wanted| oid(procs::io_function_oid(values, wanted));
+        vec![
+            oid(ty.oid()),
+            text(ty.pg_name()),
+            oid(schema),
+            owner,
+            int(length),
+            Datum::Bool((1..=8).contains(&length)),
+            char1(match ty {
+                S::Unknown | S::Void | S::Record => "p",
+                _ if domain.is_some() => "d",
+                S::Enum(_) => "e",
+                S::Composite(_) => "c",
+                _ => "b",
+            }),
+            char1(category_code(values)),
+            Datum::Bool(ty.is_preferred()),
+            Datum::Bool(true),
+            char1(","),
+            oid(relation),
+            oid(elem),
+            oid(ty.array_oid()),
+            function(IoFunction::Input),
+            function(IoFunction::Output),
+            function(IoFunction::Receive),
+            function(IoFunction::Send),
+            oid(0),
+            oid(0),
+            oid(0),
+            char1(alignment(values)),
+            char1(if length < 0 { "x" } else { "p" }),
+            Datum::Bool(domain.is_some_and(|it| it.not_null)),
+            oid(domain.map_or(0, |it| it.base.oid)),
+            int(domain.map_or(-1, |it| it.base.typmod)),
+            int(i64::from(domain.is_some() && values != values.element())),
+            oid(if values.is_string() { 100 } else { 0 }),
+            default.clone(),
+            default,
+            Datum::Null,
+        ]
+    }
 }
 
 fn functions(info: &SessionInfo) -> Result<Vec<Row>> {

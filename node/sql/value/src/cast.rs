@@ -3,7 +3,8 @@
 use crate::datum::civil::{Civil, DAY, PG_EPOCH_DAYS, SECOND};
 use crate::datum::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
 use crate::datum::{
-    Datum, Decimal, FormatSettings, Interval, Json, bits, char_byte, datetime, json, macaddr,
+    Datum, Decimal, FormatSettings, Interval, Json, Record, bits, char_byte, datetime, json,
+    macaddr,
 };
 use crate::error::{Result, SqlError, SqlState};
 use crate::semantics::Semantics;
@@ -68,6 +69,8 @@ pub fn cast_context(from: SqlType, to: SqlType) -> Option<CastContext> {
         (T::Jsonb, T::Bool | T::Int2 | T::Int4 | T::Int8 | T::Float4 | T::Float8 | T::Numeric) => {
             Explicit
         }
+        // The analyzer converts the fields of a record.
+        (T::Composite(_), T::Record) | (T::Record, T::Composite(_)) => Implicit,
         (T::Void, _) | (_, T::Void | T::Unknown) => return None,
         // Every type casts to text on assignment, and from text explicitly.
         (_, to) if to.is_string() && to != T::QChar => Assignment,
@@ -106,11 +109,14 @@ pub fn depends_on_semantics(from: SqlType, to: SqlType) -> bool {
     use SqlType as T;
     match (from.element(), to.element()) {
         (from, to) if from == to => false,
-        (T::Jsonb | T::Record | T::QChar, _) | (T::Float4, T::Numeric) => true,
+        (T::Jsonb | T::Record | T::Composite(_) | T::QChar, _) | (T::Float4, T::Numeric) => true,
         (T::Int2 | T::Int4, T::Oid) | (T::Oid, T::Int4) => true,
         (from, to) if from.is_string() || from == T::Unknown => {
             matches!(to.category(), Category::DateTime | Category::Timespan)
-                || matches!(to, T::Uuid | T::Bytea | T::Oid | T::QChar | T::Numeric)
+                || matches!(
+                    to,
+                    T::Uuid | T::Bytea | T::Oid | T::QChar | T::Numeric | T::Composite(_)
+                )
         }
         _ => false,
     }
@@ -267,6 +273,11 @@ pub fn cast(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> 
 fn cast_uncommon(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
     use SqlType as T;
     Ok(match (value, to) {
+        (Datum::Record(record), T::Record | T::Composite(_)) => {
+            let composite = if to == T::Record { 0 } else { to.oid() };
+            Record { composite, fields: record.fields_in(fmt), values: record.values.clone() }
+                .into()
+        }
         (Datum::JsonText(text), T::Jsonb) => Datum::json(json::parse_under(text, fmt.semantics)?),
         (Datum::Json(_), T::Json) => Datum::JsonText(value.to_text(from, fmt).into()),
         (Datum::Bytes(address), T::MacAddr | T::MacAddr8) => macaddr::cast(address, to)?,

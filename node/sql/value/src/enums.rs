@@ -14,13 +14,15 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, PoisonError, RwLock};
 
+use crate::datum::Fields;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::SqlType;
 
 /// The smallest OID of an enum type. Clients take smaller ones for PostgreSQL's own types.
 pub const FIRST_ENUM_OID: u32 = 16_384;
 
-/// The identity of an enum type. Its OID is even, and the next one is that of its array type.
+/// The identity of an enum or a composite type. Its OID is even, and the next one is that of its
+/// array type.
 #[derive(Clone, Copy, Debug)]
 pub struct EnumType {
     oid: u32,
@@ -31,6 +33,7 @@ pub struct EnumType {
 struct Names {
     scalar: String,
     array: String,
+    is_composite: bool,
 }
 
 /// The interned types by OID. `SqlType` is `Copy`, so an entry lives as long as the process. Only
@@ -38,18 +41,21 @@ struct Names {
 static INTERNED: RwLock<BTreeMap<u32, Vec<&'static SqlType>>> = RwLock::new(BTreeMap::new());
 
 /// Returns the interned type with an OID and a name, or with any name if `name` is `None`.
-fn intern(oid: u32, name: Option<&str>) -> &'static SqlType {
+fn intern(oid: u32, name: Option<&str>, is_composite: bool) -> &'static SqlType {
     let find = |all: &BTreeMap<u32, Vec<&'static SqlType>>| {
-        all.get(&oid)?.iter().rev().copied().find(|ty| name.is_none_or(|name| ty.pg_name() == name))
+        let mut of_kind = all.get(&oid)?.iter().rev().filter(|ty| ty.is_row() == is_composite);
+        of_kind.find(|ty| name.is_none_or(|name| ty.pg_name() == name)).copied()
     };
     if let Some(found) = find(&INTERNED.read().unwrap_or_else(PoisonError::into_inner)) {
         return found;
     }
     let mut all = INTERNED.write().unwrap_or_else(PoisonError::into_inner);
     find(&all).unwrap_or_else(|| {
-        let scalar = name.unwrap_or("anyenum").to_owned();
-        let names = Box::leak(Box::new(Names { array: format!("_{scalar}"), scalar }));
-        let ty = &*Box::leak(Box::new(SqlType::Enum(EnumType { oid, names })));
+        let scalar = name.unwrap_or(if is_composite { "record" } else { "anyenum" }).to_owned();
+        let names =
+            Box::leak(Box::new(Names { array: format!("_{scalar}"), scalar, is_composite }));
+        let variant = if is_composite { SqlType::Composite } else { SqlType::Enum };
+        let ty = &*Box::leak(Box::new(variant(EnumType { oid, names })));
         all.entry(oid).or_default().push(ty);
         ty
     })
@@ -70,7 +76,7 @@ impl EnumType {
     }
 
     pub(crate) fn array(self) -> SqlType {
-        SqlType::Array(intern(self.oid, Some(self.name())))
+        SqlType::Array(intern(self.oid, Some(self.name()), self.names.is_composite))
     }
 
     /// Returns the key of the value with a label.
@@ -113,35 +119,48 @@ impl Hash for EnumType {
 impl SqlType {
     /// Returns an enum type, or its array type if `oid` is odd. `name` is used in messages.
     pub fn of_enum(oid: u32, name: &str) -> Self {
-        Self::interned(oid, Some(name))
+        Self::interned(oid, Some(name), false)
+    }
+
+    /// Like [`Self::of_enum`], for a composite type, whose name may be unknown.
+    pub fn of_composite(oid: u32, name: Option<&str>) -> Self {
+        Self::interned(oid, name, true)
     }
 
     /// Like [`Self::from_oid`], for a stored OID, which may also be an enum's. The name of such a
     /// type is not reliable. OIDs from clients must be looked up in the catalog instead.
     pub fn from_stored_oid(oid: u32) -> Option<Self> {
-        if oid < FIRST_ENUM_OID { Self::from_oid(oid) } else { Some(Self::interned(oid, None)) }
+        if oid < FIRST_ENUM_OID {
+            Self::from_oid(oid)
+        } else {
+            Some(Self::interned(oid, None, false))
+        }
     }
 
-    fn interned(oid: u32, name: Option<&str>) -> Self {
-        let scalar = intern(oid & !1, name);
+    fn interned(oid: u32, name: Option<&str>, is_composite: bool) -> Self {
+        let scalar = intern(oid & !1, name, is_composite);
         if oid & 1 == 1 { Self::Array(scalar) } else { *scalar }
     }
 
-    /// Returns the enum type of the values or, for an array, of the elements.
+    /// Returns the enum or composite type of the values or, for an array, of the elements.
     pub fn enum_type(self) -> Option<EnumType> {
-        match self {
-            Self::Enum(ty) | Self::Array(&Self::Enum(ty)) => Some(ty),
+        match self.element() {
+            Self::Enum(ty) | Self::Composite(ty) => Some(ty),
             _ => None,
         }
     }
 }
 
-/// The labels of the enum types at one catalog version.
+/// The labels of the enums and the fields of the composite types at one catalog version.
 pub trait EnumCatalog: std::fmt::Debug + Send + Sync {
     /// Returns the key of the value that has a label.
     fn enum_key(&self, ty: u32, label: &str) -> Option<&[u8]>;
     /// Returns the label of the value that has a key.
     fn enum_label(&self, ty: u32, key: &[u8]) -> Option<&str>;
+    /// Returns the fields of a composite type.
+    fn composite_fields(&self, _ty: u32) -> Option<Fields> {
+        None
+    }
 }
 
 /// Returns the label of a value: the catalog's, or else the one in its key.

@@ -20,9 +20,9 @@ impl Semantics {
     /// the two agree, so that indexes serve both.
     #[must_use]
     pub fn for_order_of(self, ty: SqlType) -> Self {
-        use SqlType::{Array, Float4, Float8, Jsonb, Numeric, Record};
+        use SqlType::{Array, Composite, Float4, Float8, Jsonb, Numeric, Record};
         match ty {
-            Float4 | Float8 | Numeric | Jsonb | Array(_) | Record => self,
+            Float4 | Float8 | Numeric | Jsonb | Array(_) | Record | Composite(_) => self,
             _ => Self::default(),
         }
     }

@@ -118,6 +118,8 @@ pub enum SqlType {
     Void,
     /// An enum that a user defined.
     Enum(EnumType),
+    /// A composite type that a user defined. The catalog has its fields.
+    Composite(EnumType),
     /// An array, of any number of dimensions.
     Array(&'static SqlType),
 }
@@ -132,7 +134,7 @@ macro_rules! type_table {
             pub fn oid(self) -> u32 {
                 match self {
                     $(Self::$variant => $oid,)*
-                    Self::Enum(ty) => ty.oid(),
+                    Self::Enum(ty) | Self::Composite(ty) => ty.oid(),
                     Self::Array(elem) => elem.array_oid(),
                 }
             }
@@ -142,7 +144,7 @@ macro_rules! type_table {
             pub fn array_oid(self) -> u32 {
                 match self {
                     $(Self::$variant => $array_oid,)*
-                    Self::Enum(ty) => ty.oid() + 1,
+                    Self::Enum(ty) | Self::Composite(ty) => ty.oid() + 1,
                     Self::Array(_) => 0,
                 }
             }
@@ -153,7 +155,7 @@ macro_rules! type_table {
                 match self {
                     $(Self::$variant => $len,)*
                     Self::Enum(_) => 4,
-                    Self::Array(_) => -1,
+                    Self::Composite(_) | Self::Array(_) => -1,
                 }
             }
 
@@ -162,7 +164,7 @@ macro_rules! type_table {
             pub fn pg_name(self) -> &'static str {
                 match self {
                     $(Self::$variant => $name,)*
-                    Self::Enum(ty) => ty.name(),
+                    Self::Enum(ty) | Self::Composite(ty) => ty.name(),
                     Self::Array(elem) => elem.pg_array_name(),
                 }
             }
@@ -172,7 +174,7 @@ macro_rules! type_table {
             pub fn pg_array_name(self) -> &'static str {
                 match self {
                     $(Self::$variant => concat!("_", $name),)*
-                    Self::Enum(ty) => ty.array_name(),
+                    Self::Enum(ty) | Self::Composite(ty) => ty.array_name(),
                     Self::Array(elem) => elem.pg_array_name(),
                 }
             }
@@ -182,7 +184,7 @@ macro_rules! type_table {
             pub fn crdb_name(self) -> String {
                 match self {
                     $(Self::$variant => $crdb.to_owned(),)*
-                    Self::Enum(ty) => quote_ident(ty.name()),
+                    Self::Enum(ty) | Self::Composite(ty) => quote_ident(ty.name()),
                     Self::Array(elem) => format!("{}[]", elem.crdb_name()),
                 }
             }
@@ -193,6 +195,7 @@ macro_rules! type_table {
                 match self {
                     $(Self::$variant => Category::$cat,)*
                     Self::Enum(_) => Category::Enum,
+                    Self::Composite(_) => Category::User,
                     Self::Array(_) => Category::Array,
                 }
             }
@@ -202,7 +205,7 @@ macro_rules! type_table {
             pub fn format_name(self) -> String {
                 match self {
                     $(Self::$variant => $fmt.to_owned(),)*
-                    Self::Enum(ty) => quote_ident(ty.name()),
+                    Self::Enum(ty) | Self::Composite(ty) => quote_ident(ty.name()),
                     Self::Array(elem) => format!("{}[]", elem.format_name()),
                 }
             }
@@ -215,7 +218,7 @@ macro_rules! type_table {
                         const ELEM: &SqlType = &SqlType::$variant;
                         Some(Self::Array(ELEM))
                     })*
-                    Self::Enum(ty) => Some(ty.array()),
+                    Self::Enum(ty) | Self::Composite(ty) => Some(ty.array()),
                     _ => None,
                 }
             }
@@ -374,6 +377,12 @@ impl SqlType {
             || self.element().is_mac_address()
     }
 
+    /// Whether values are rows: anonymous ones, or those of a composite type.
+    #[must_use]
+    pub fn is_row(self) -> bool {
+        matches!(self, Self::Record | Self::Composite(_))
+    }
+
     /// Whether values are MAC addresses.
     #[must_use]
     pub fn is_mac_address(self) -> bool {
@@ -456,6 +465,9 @@ pub struct TypeSpec {
     pub ty: SqlType,
     /// PostgreSQL's modifier: length + 4, or precision and scale of a numeric; -1 for none.
     pub typmod: i32,
+    /// The OID of the declared domain or of its array type, or 0. A domain's values are those of
+    /// its base type, which `ty` and `typmod` describe.
+    pub domain: u32,
 }
 
 impl TypeSpec {
@@ -469,19 +481,54 @@ impl TypeSpec {
     /// A type without a modifier.
     #[must_use]
     pub const fn plain(ty: SqlType) -> Self {
-        Self { ty, typmod: -1 }
+        Self::new(ty, -1)
+    }
+
+    /// A type with a modifier.
+    #[must_use]
+    pub const fn new(ty: SqlType, typmod: i32) -> Self {
+        Self { ty, typmod, domain: 0 }
+    }
+
+    /// Returns the type without its domain.
+    #[must_use]
+    pub const fn base(self) -> Self {
+        Self::new(self.ty, self.typmod)
+    }
+
+    /// Returns the OID and the modifier by which the catalogs name the type.
+    #[must_use]
+    pub fn declared(self) -> (u32, i32) {
+        if self.domain == 0 { (self.ty.oid(), self.typmod) } else { (self.domain, -1) }
+    }
+
+    /// Returns the OID of the domain of the values or, for an array of a domain, of the elements.
+    #[must_use]
+    pub fn domain_oid(self) -> Option<u32> {
+        (self.domain != 0).then_some(self.domain & !1)
+    }
+
+    /// Whether it is an array whose elements have a domain.
+    #[must_use]
+    pub fn is_array_of_domain(self) -> bool {
+        self.domain & 1 == 1
+    }
+
+    /// Lists the OIDs of the user's types that it names, without those of array types.
+    pub fn user_types(self) -> impl Iterator<Item = u32> {
+        self.ty.enum_type().map(EnumType::oid).into_iter().chain(self.domain_oid())
     }
 
     /// `varchar(n)` or `char(n)`.
     #[must_use]
     pub const fn with_length(ty: SqlType, length: i32) -> Self {
-        Self { ty, typmod: length + 4 }
+        Self::new(ty, length + 4)
     }
 
     /// `numeric(precision, scale)`.
     #[must_use]
     pub const fn numeric(precision: i32, scale: i32) -> Self {
-        Self { ty: SqlType::Numeric, typmod: ((precision << 16) | scale) + 4 }
+        Self::new(SqlType::Numeric, ((precision << 16) | scale) + 4)
     }
 
     /// Returns the maximum length of a string type, in characters.
@@ -506,7 +553,7 @@ impl TypeSpec {
     /// Creates a time type with 0 to 6 fractional digits.
     pub fn with_fraction(ty: SqlType, digits: i32) -> Self {
         // The upper half of an interval's modifier is a mask, here of all fields.
-        Self { ty, typmod: if ty == SqlType::Interval { 0x7fff << 16 | digits } else { digits } }
+        Self::new(ty, if ty == SqlType::Interval { 0x7fff << 16 | digits } else { digits })
     }
 
     /// Returns the number of fractional digits, if this is a time type that limits them.
@@ -518,7 +565,7 @@ impl TypeSpec {
     /// Returns an array's element type with the array's modifier, or `None` without a modifier.
     pub fn element(self) -> Option<Self> {
         let SqlType::Array(ty) = self.ty else { return None };
-        (self.typmod >= 0).then_some(Self { ty: *ty, ..self })
+        (self.typmod >= 0).then_some(Self::new(*ty, self.typmod))
     }
 
     fn with_modifier(self, base: String) -> String {

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use crdb_sql_catalog::acl::ObjectKind;
 use crdb_sql_catalog::role::{PUBLIC_ROLE, ROOT_ROLE, RoleId};
+use crdb_sql_catalog::type_forms::{CompositeDesc, DeclaredType, DomainDesc};
 use crdb_sql_catalog::{CatalogData, Descriptor, EnumDesc, IdMap};
 use crdb_sql_schema::Change;
 use crdb_value::{Result, SqlError, SqlState};
@@ -146,8 +147,25 @@ pub(super) fn grant_defaults(target: &CatalogData, object: &mut Descriptor) {
     }
 }
 
-/// Whether every value of `restored` has the same label and key in `existing`.
-pub(super) fn has_values(existing: &EnumDesc, restored: &EnumDesc) -> bool {
+/// Whether every value of `restored` has the same label and key in `existing`, and both have the
+/// same parts and constraints. `map` gives the parts of `restored` their types in the target.
+pub(super) fn has_values(
+    existing: &EnumDesc,
+    restored: &EnumDesc,
+    map: impl Fn(DeclaredType) -> Option<DeclaredType>,
+) -> bool {
+    let form = |ty: &EnumDesc| {
+        let checks =
+            |it: &DomainDesc| Vec::from_iter(it.checks.iter().map(|it| it.expression.clone()));
+        let names =
+            |it: &CompositeDesc| Vec::from_iter(it.attributes.iter().map(|it| it.name.clone()));
+        (ty.domain.as_ref().map(|it| (it.not_null, checks(it))), ty.composite.as_ref().map(names))
+    };
+    if form(existing) != form(restored)
+        || existing.part_types().map(Some).ne(restored.part_types().map(map))
+    {
+        return false;
+    }
     let keys: BTreeMap<_, _> = existing.values.iter().map(|it| (&it.label, &it.key)).collect();
     restored.values.iter().all(|it| keys.get(&it.label) == Some(&&it.key))
 }
@@ -253,7 +271,7 @@ impl<'a> Assigner<'a> {
         let Some(existing) = existing.and_then(|it| self.target.enum_by_id(it.id())) else {
             return Ok(None);
         };
-        if has_values(existing, restored) {
+        if has_values(existing, restored, |it| self.ids.declared_type(it).ok()) {
             return Ok(Some(Descriptor::Enum(Arc::clone(existing))));
         }
         let message = format!(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crdb_keys::{Key, Span, layout};
-use crdb_sql_catalog::Descriptor;
+use crdb_sql_catalog::{CatalogData, Descriptor, IdMap};
 use crdb_value::{Result, SqlError, SqlState};
 use prost::Message;
 
@@ -18,7 +18,7 @@ pub(super) struct KeyMove {
     /// The indexes to load, sorted.
     #[prost(uint64, repeated, tag = "3")]
     pub(super) indexes: Vec<u64>,
-    /// The new OIDs of the enums in its rows.
+    /// The new OIDs of the enums and composite types in its rows.
     #[prost(btree_map = "uint32, uint32", tag = "4")]
     pub(super) enums: BTreeMap<u32, u32>,
     /// The name, for messages.
@@ -28,18 +28,26 @@ pub(super) struct KeyMove {
 
 impl KeyMove {
     /// Describes the keys of an object that has some, given its old and its new descriptor.
-    pub(super) fn of(old: &Descriptor, new: &Descriptor) -> Option<Self> {
+    /// `source` is the catalog of the backup.
+    pub(super) fn of(
+        old: &Descriptor,
+        new: &Descriptor,
+        source: &CatalogData,
+        map: &IdMap,
+    ) -> Option<Self> {
         let ids = Self { from: old.id(), to: new.id(), ..Self::default() };
         match (old, new) {
             (Descriptor::Sequence(it), _) => {
                 Some(Self { indexes: vec![it.counter_index()], name: it.name.clone(), ..ids })
             }
-            (Descriptor::Table(old), Descriptor::Table(new)) if !old.is_view() => {
+            (Descriptor::Table(old), Descriptor::Table(_)) if !old.is_view() => {
                 let secondary = old.elements.indexes.iter().map(|it| it.id);
                 let mut indexes: Vec<u64> = secondary.chain([old.primary.id]).collect();
                 indexes.sort_unstable();
-                let enums = old.columns.iter().zip(&new.columns).filter_map(|(old, new)| {
-                    Some((old.spec.ty.enum_type()?.oid(), new.spec.ty.enum_type()?.oid()))
+                let types = old.columns.iter().filter_map(|it| it.spec.ty.enum_type());
+                let types = source.with_used_types(types.map(|it| it.oid().into())).into_iter();
+                let enums = types.filter_map(|id| {
+                    Some((u32::try_from(id).ok()?, u32::try_from(*map.objects.get(&id)?).ok()?))
                 });
                 let enums = enums.filter(|(old, new)| old != new).collect();
                 Some(Self { indexes, enums, name: old.name.clone(), ..ids })

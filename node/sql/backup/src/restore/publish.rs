@@ -89,7 +89,7 @@ fn check_usable(catalog: &CatalogData, then: &Descriptor) -> Result<()> {
         (_, None) => false,
         // Stored expressions have the names of types, of their schemas and of their values.
         (Descriptor::Enum(old), Some(Descriptor::Enum(new))) => {
-            (old.schema, &old.name) == (new.schema, &new.name) && has_values(new, old)
+            (old.schema, &old.name) == (new.schema, &new.name) && has_values(new, old, Some)
         }
         (Descriptor::Schema(old), Some(Descriptor::Schema(new))) => old.name == new.name,
         (_, Some(_)) => true,

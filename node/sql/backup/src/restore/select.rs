@@ -194,7 +194,8 @@ impl Lookup<'_> {
     }
 }
 
-/// Lists the enums in the columns, the query and the stored expressions of a table or view.
+/// Lists the types in the columns, the query and the stored expressions of a table or view, and
+/// those that they consist of.
 pub(super) fn used_enums(source: &CatalogData, table: &Arc<TableDesc>) -> Vec<u64> {
     let mut ids = Vec::from_iter(Descriptor::Table(Arc::clone(table)).references());
     let keys = table.elements.indexes.iter().flat_map(|it| &it.key);
@@ -204,8 +205,7 @@ pub(super) fn used_enums(source: &CatalogData, table: &Arc<TableDesc>) -> Vec<u6
     for sql in defaults.chain(copy.sql_mut().map(|it| &*it)) {
         ids.extend(named_enums(source, table.database, sql).iter().map(|it| it.id));
     }
-    ids.retain(|id| source.enum_by_id(*id).is_some());
-    ids
+    source.with_used_types(ids).into_iter().collect()
 }
 
 /// Returns the notice that `part` is left out for lack of the object `needed`, or an error unless

@@ -181,7 +181,10 @@ impl Backups {
             check_localities(&zones, localities)?;
             check_localities(&derived, localities)?;
         }
-        let moves = assignment.objects.iter().filter_map(|(old, new)| KeyMove::of(old, new));
+        let moves = assignment
+            .objects
+            .iter()
+            .filter_map(|(old, new)| KeyMove::of(old, new, catalog, &assignment.ids));
         let plan = RestorePlan {
             collection: spec.collection.encode(),
             chain: source.chain.name().to_owned(),

@@ -14,8 +14,10 @@ const INTERVAL_BYTES: usize = 16;
 
 /// Whether a type can be used in a key.
 pub fn is_key_type(ty: SqlType) -> bool {
-    use SqlType::{Int2Vector, OidVector, Record, Unknown, Void};
-    ty.has_order() && !matches!(ty.element(), Unknown | Void | Record | Int2Vector | OidVector)
+    use SqlType::{Int2Vector, OidVector, Unknown, Void};
+    ty.has_order()
+        && !ty.element().is_row()
+        && !matches!(ty.element(), Unknown | Void | Int2Vector | OidVector)
 }
 
 /// Whether the values of a type have parts. Keys can have them from `Version::V0_2` on.
@@ -215,6 +217,7 @@ pub(super) fn decode_key_datum(input: &mut &[u8], ty: SqlType, descending: bool)
         | SqlType::JsonPath
         | SqlType::Unknown
         | SqlType::Record
+        | SqlType::Composite(_)
         | SqlType::Int2Vector
         | SqlType::OidVector
         | SqlType::Void => {

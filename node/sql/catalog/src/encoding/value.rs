@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use crdb_value::enums::FIRST_ENUM_OID;
 use crdb_value::{
-    ArrayValue, Datum, Decimal, Dimension, Inet, Interval, Result, SqlType, bits, json,
+    ArrayValue, Datum, Decimal, Dimension, Fields, Inet, Interval, Record, Result, SqlType, bits,
+    json,
 };
 
 use super::key::corrupt;
@@ -39,6 +41,12 @@ const INET: u8 = 21;
 const BITS: u8 = 22;
 /// The dimensions of the array that follows. Written from `Version::V0_2` on.
 const SHAPE: u8 = 23;
+/// A value of a composite type: its OID, the number of fields, and the fields. Written from
+/// `Version::V0_2` on.
+const COMPOSITE: u8 = 32;
+
+/// The deepest nesting that is decoded, so that a peer cannot overflow the stack.
+const DEPTH_MAX: usize = 32;
 
 /// Appends an unsigned varint: seven bits per byte, least significant first.
 pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
@@ -109,6 +117,12 @@ fn take_decimal(input: &mut &[u8]) -> Result<Decimal> {
 pub fn put_datum(out: &mut Vec<u8>, value: &Datum) {
     match value {
         Datum::Null => out.push(NULL),
+        Datum::Record(record) if record.composite != 0 => {
+            out.push(COMPOSITE);
+            put_varint(out, record.composite.into());
+            put_varint(out, record.values.len() as u64);
+            record.values.iter().for_each(|field| put_datum(out, field));
+        }
         // No column has this type; the tag keeps the function total, and does not decode.
         Datum::Record(_) => out.push(u8::MAX),
         Datum::Bool(v) => out.push(if *v { TRUE } else { FALSE }),
@@ -209,7 +223,7 @@ fn take_shape(input: &mut &[u8]) -> Result<Vec<Dimension>> {
 }
 
 /// Reads the payload of the tag `ARRAY`.
-fn take_elements(input: &mut &[u8]) -> Result<(SqlType, Vec<Datum>)> {
+fn take_elements(input: &mut &[u8], depth: usize) -> Result<(SqlType, Vec<Datum>)> {
     let oid = u32::try_from(take_varint(input)?).map_err(corrupt)?;
     let elem = SqlType::from_stored_oid(oid).ok_or_else(|| corrupt("unknown array type"))?;
     let mut items = Vec::new();
@@ -218,9 +232,21 @@ fn take_elements(input: &mut &[u8]) -> Result<(SqlType, Vec<Datum>)> {
         if matches!(input.first(), Some(&(ARRAY | SHAPE))) {
             return Err(corrupt("an array contains an array"));
         }
-        items.push(take_datum(input)?);
+        items.push(take_nested(input, depth)?);
     }
-    Ok((elem, items))
+    let has_rows = oid >= FIRST_ENUM_OID && items.iter().any(|it| matches!(it, Datum::Record(_)));
+    Ok((if has_rows { SqlType::of_composite(oid, None) } else { elem }, items))
+}
+
+/// Reads the payload of the tag `COMPOSITE`.
+fn take_composite(input: &mut &[u8], depth: usize) -> Result<Datum> {
+    if depth >= DEPTH_MAX {
+        return Err(corrupt("composite values are nested too deeply"));
+    }
+    let composite = u32::try_from(take_varint(input)?).map_err(corrupt)?;
+    let values = (0..take_varint(input)?).map(|_| take_nested(input, depth + 1));
+    Ok(Record { composite, fields: Fields::default(), values: values.collect::<Result<_>>()? }
+        .into())
 }
 
 /// Whether nodes before `Version::V0_2` can decode a value.
@@ -240,7 +266,13 @@ pub fn encode_datum(value: &Datum) -> Bytes {
 }
 
 /// Reads tag and payload of a value.
+#[inline]
 pub fn take_datum(input: &mut &[u8]) -> Result<Datum> {
+    take_nested(input, 0)
+}
+
+/// Reads a value that is inside `depth` composite values.
+fn take_nested(input: &mut &[u8], depth: usize) -> Result<Datum> {
     let (&tag, rest) = input.split_first().ok_or_else(|| corrupt("it ends early"))?;
     *input = rest;
     Ok(match tag {
@@ -268,11 +300,12 @@ pub fn take_datum(input: &mut &[u8]) -> Result<Datum> {
             let ty = u32::try_from(take_varint(input)?).map_err(corrupt)?;
             Datum::Enum(ty, Arc::from(take_bytes(input)?))
         }
-        ARRAY => take_elements(input).map(|(elem, items)| Datum::array(elem, items))?,
+        ARRAY => take_elements(input, depth).map(|(elem, items)| Datum::array(elem, items))?,
+        COMPOSITE => take_composite(input, depth)?,
         SHAPE => {
             let shape = take_shape(input)?;
             *input = input.strip_prefix(&[ARRAY]).ok_or_else(|| corrupt("a shape has no array"))?;
-            let (elem, items) = take_elements(input)?;
+            let (elem, items) = take_elements(input, depth)?;
             ArrayValue::shaped(elem, items, &shape).map_err(|it| corrupt(&it.message))?.into()
         }
         TIMETZ => {
@@ -316,7 +349,7 @@ pub(super) fn skip_datum(input: &mut &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// Copies the tag and payload of a value, and replaces the OIDs of the enums that `oids` has.
+/// Copies the tag and payload of a value, and replaces the OIDs of the types that `oids` has.
 pub(super) fn copy_datum(
     input: &mut &[u8],
     out: &mut Vec<u8>,
@@ -330,7 +363,7 @@ pub(super) fn copy_datum(
             take_shape(input)?;
             out.extend_from_slice(before.get(..before.len() - input.len()).unwrap_or_default());
         }
-        let Some((&tag @ (ENUM | ARRAY), rest)) = input.split_first() else {
+        let Some((&tag @ (ENUM | ARRAY | COMPOSITE), rest)) = input.split_first() else {
             let before = *input;
             skip_datum(input)?;
             out.extend_from_slice(before.get(..before.len() - input.len()).unwrap_or_default());

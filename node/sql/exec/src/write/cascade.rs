@@ -244,8 +244,13 @@ impl TableUpdates {
         }
         let before = ctx.run_as(child.table.acl.owner());
         let written = async {
-            for (_, new) in &mut updates {
+            for (old, new) in &mut updates {
                 ctx.yield_budget.spend().await?;
+                for (at, check) in &child.key_domains {
+                    if old.get(*at) != new.get(*at) {
+                        check.eval(&ctx.eval(), new)?;
+                    }
+                }
                 let bytes = row_memory(new);
                 if leaves_partition(child, new) {
                     let what = "a referential action that moves a row out of its partition";

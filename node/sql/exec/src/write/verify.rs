@@ -60,6 +60,7 @@ fn has_type(value: &Datum, ty: SqlType) -> bool {
         (Datum::Int(value), _) => ty.is_int() && check_int(*value, ty).is_ok(),
         (Datum::Oid(_), _) => ty.is_oid(),
         (Datum::Enum(oid, _), _) => *oid == ty.oid(),
+        (Datum::Record(record), _) => record.composite == ty.oid(),
         (Datum::Array(all), T::Array(elem)) => all.items.iter().all(|it| has_type(it, *elem)),
         (Datum::Null, _)
         | (Datum::Bool(_), T::Bool)

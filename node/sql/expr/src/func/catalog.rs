@@ -38,9 +38,14 @@ pub(super) fn index_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Option<Datum> {
 /// Implements `pg_get_constraintdef`.
 pub(super) fn constraint_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Option<Datum> {
     let (catalog, oid) = (ctx.env.catalog.as_ref()?, oid_at(args));
-    let table = catalog.owning_table(oid)?;
-    let constraint = table.shown_constraints(Dialect::CockroachDb).find(|it| it.oid() == oid)?;
     let style = Style { dialect: ctx.env.dialect, pretty: bool_at(args, 1) };
+    let Some(table) = catalog.owning_table(oid) else {
+        let check = catalog.domain_check(oid)?;
+        let validity = if check.is_not_valid { " NOT VALID" } else { "" };
+        let condition = style.domain_condition(&check.expression);
+        return Some(Datum::text(format!("CHECK ({condition}){validity}")));
+    };
+    let constraint = table.shown_constraints(Dialect::CockroachDb).find(|it| it.oid() == oid)?;
     Some(Datum::text(style.constraint((catalog, &ctx.env.path), table, &constraint)))
 }
 

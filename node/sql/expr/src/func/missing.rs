@@ -12,9 +12,8 @@ const PREFIXES: &[&str] =
 const NAMES: &[&str] = &[
     // Multi-region databases.
     "crdb_internal.validate_multi_region_zone_configs",
-    // Functions of unsupported types: composites, ranges and text search.
-    "jsonb_populate_record jsonb_populate_recordset json_populate_record json_populate_recordset \
-     daterange int4range int8range numrange tsrange tstzrange range_agg range_intersect_agg \
+    // Functions of unsupported types: ranges and text search.
+    "daterange int4range int8range numrange tsrange tstzrange range_agg range_intersect_agg \
      isempty lower_inc lower_inf upper_inc upper_inf phraseto_tsquery plainto_tsquery setweight \
      to_tsquery to_tsvector websearch_to_tsquery json_to_tsvector jsonb_to_tsvector",
     // The ciphers of pgcrypto, except those that start with `pgp_`.

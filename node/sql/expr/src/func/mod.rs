@@ -38,6 +38,7 @@ mod to_char;
 mod transcendental;
 mod trigonometry;
 mod unicode;
+pub mod user_types;
 mod version;
 
 pub use builtin::{Arg, BinaryFn, Builtin, Origin, Ret, array_at, int_at, integer_type, str_at};

@@ -137,6 +137,7 @@ fn io_function_name(ty: SqlType, suffix: &str) -> String {
 
 /// Returns the OID of a type's I/O function.
 pub fn io_function_oid(ty: SqlType, wanted: IoFunction) -> u32 {
+    let ty = if ty.is_row() { SqlType::Record } else { ty };
     let same = |other: SqlType| {
         other == ty
             || matches!(

@@ -28,11 +28,11 @@ fn format_type(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         Some(S::Bit) if is_unlimited => "\"bit\"".to_owned(),
         Some(S::Array(S::Bpchar)) if is_unlimited => "bpchar[]".to_owned(),
         // PostgreSQL has no `text(n)` for CockroachDB's `STRING(n)`.
-        Some(S::Text) if has_length => TypeSpec { ty: S::Varchar, typmod }.format_name(),
+        Some(S::Text) if has_length => TypeSpec::new(S::Varchar, typmod).format_name(),
         Some(S::Array(S::Text)) if has_length => {
-            TypeSpec { ty: S::Array(&S::Varchar), typmod }.format_name()
+            TypeSpec::new(S::Array(&S::Varchar), typmod).format_name()
         }
-        Some(ty) => TypeSpec { ty, typmod }.format_name(),
+        Some(ty) => TypeSpec::new(ty, typmod).format_name(),
         None => user_type_text(ctx, oid).unwrap_or_else(|| "???".to_owned()),
     })
 }

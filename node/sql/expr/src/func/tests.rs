@@ -134,11 +134,11 @@ fn extremes(ty: S) -> Vec<Datum> {
         S::Enum(ty) => vec![Datum::Enum(ty.oid(), [2, 0, b'a'].into())],
         S::Int2Vector => extremes(S::Array(&S::Int2)),
         S::OidVector => extremes(S::Array(&S::Oid)),
-        S::Record => {
+        S::Record | S::Composite(_) => {
             let of = |ty: S| {
                 let values = extremes(ty);
                 let fields = values.iter().map(|_| ("f".to_owned(), TypeSpec::plain(ty))).collect();
-                Datum::Record(Arc::new(Record { fields, values }))
+                Datum::Record(Arc::new(Record { composite: 0, fields, values }))
             };
             [S::Void, S::Int8, S::Text, S::Array(&S::Date)].map(of).into()
         }
@@ -208,7 +208,7 @@ fn call(entry: &Builtin, env: &Env, elem: S, semantics: Semantics) {
     let values = |ty: &S| Vec::from_iter(extremes(*ty).into_iter().chain(null.clone()));
     let choices = Vec::from_iter(args.iter().map(values));
     let result = type_of(entry.ret.into(), elem);
-    let binding = Binding { args, result, fields: None, semantics };
+    let binding = Binding { args, result, semantics, ..Binding::NONE };
     let ctx = EvalCtx { binding: &binding, ..EvalCtx::new(env) };
     for args in argument_lists(&choices, 300) {
         if let Ok(value) = (entry.f)(&ctx, &args)

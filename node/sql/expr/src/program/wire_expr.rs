@@ -183,7 +183,7 @@ impl ProgramExpr {
             Kind::Coalesce => Expr::Coalesce(operands.by_ref().collect()),
             Kind::Cast => {
                 let (from, ty) = self.type_pair()?;
-                let to = TypeSpec { ty, typmod: self.number };
+                let to = TypeSpec::new(ty, self.number);
                 Expr::Cast {
                     expr: next()?,
                     from,

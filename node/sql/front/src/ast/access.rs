@@ -203,6 +203,7 @@ impl AccessStatement {
                 "ALTER MATERIALIZED VIEW"
             }
             Self::SetOwner { target: GrantTarget::Types(_), .. } => "ALTER TYPE",
+            Self::SetOwner { target: GrantTarget::Domains(_), .. } => "ALTER DOMAIN",
             Self::Audit { target: AuditTarget::Role(_), .. } => "ALTER ROLE",
             Self::SetOwner { .. } | Self::Audit { .. } => "ALTER TABLE",
             Self::ReassignOwned { .. } => "REASSIGN OWNED",

@@ -26,6 +26,8 @@ pub enum CommentObject {
     Constraint { table: ObjectName, name: Ident },
     Schema(ObjectName),
     Type(ObjectName),
+    Domain(ObjectName),
+    DomainConstraint { domain: ObjectName, name: Ident },
     Database(Ident),
     Extension(Ident),
 }
@@ -49,6 +51,10 @@ impl Display for CommentObject {
             Self::Constraint { table, name } => write!(f, "CONSTRAINT {name} ON {table}"),
             Self::Schema(name) => write!(f, "SCHEMA {name}"),
             Self::Type(name) => write!(f, "TYPE {name}"),
+            Self::Domain(name) => write!(f, "DOMAIN {name}"),
+            Self::DomainConstraint { domain, name } => {
+                write!(f, "CONSTRAINT {name} ON DOMAIN {domain}")
+            }
             Self::Database(name) => write!(f, "DATABASE {name}"),
             Self::Extension(name) => write!(f, "EXTENSION {name}"),
         }

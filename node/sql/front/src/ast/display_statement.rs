@@ -275,6 +275,11 @@ impl Display for Assignment {
                 subscripts.iter().try_for_each(|it| it.fmt(f))?;
                 write!(f, " = {}", self.value)
             }
+            AssignmentTarget::Field(column, path) => {
+                column.fmt(f)?;
+                path.iter().try_for_each(|it| write!(f, ".{it}"))?;
+                write!(f, " = {}", self.value)
+            }
             AssignmentTarget::Columns(columns) => {
                 f.write_char('(')?;
                 list(f, columns)?;

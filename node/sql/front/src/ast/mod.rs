@@ -26,6 +26,7 @@ mod display;
 mod display_call;
 mod display_schema;
 mod display_statement;
+mod domain;
 mod drop;
 mod expr;
 mod extension;
@@ -80,6 +81,7 @@ pub use constraint::{
     ReferentialAction, SetConstraints, TableConstraint,
 };
 pub use cursor::{Declare, Execute, Fetch, FetchDirection, Prepare};
+pub use domain::{Attribute, AttributeAction, CreateDomain, DomainAction, DomainCheck};
 pub use drop::DropBehavior;
 pub use expr::{
     BinaryOp, CaseBranch, Expr, FunctionArgs, FunctionCall, IsTest, LikeKind, Literal, Quantified,

@@ -143,6 +143,8 @@ pub enum GrantTarget {
     MaterializedViews(Vec<ObjectName>),
     /// `TYPE t`, only for OWNER TO.
     Types(Vec<ObjectName>),
+    /// Domains, which only a change of the owner names.
+    Domains(Vec<ObjectName>),
     /// `ALL TABLES IN SCHEMA [d.]s, ...`.
     AllTables(Vec<ObjectName>),
     /// `ALL SEQUENCES IN SCHEMA [d.]s, ...`.
@@ -159,6 +161,7 @@ impl GrantTarget {
         | Self::Views(names)
         | Self::MaterializedViews(names)
         | Self::Types(names)
+        | Self::Domains(names)
         | Self::AllTables(names)
         | Self::AllSequences(names)) = self;
         names
@@ -175,6 +178,7 @@ impl Display for GrantTarget {
             Self::Views(_) => "VIEW ",
             Self::MaterializedViews(_) => "MATERIALIZED VIEW ",
             Self::Types(_) => "TYPE ",
+            Self::Domains(_) => "DOMAIN ",
             Self::AllTables(_) => "ALL TABLES IN SCHEMA ",
             Self::AllSequences(_) => "ALL SEQUENCES IN SCHEMA ",
         })?;

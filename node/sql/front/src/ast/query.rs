@@ -437,6 +437,8 @@ pub enum AssignmentTarget {
     Columns(Vec<Ident>),
     /// `a[i] = ...`, with one subscript for each dimension.
     Elements(Ident, Vec<super::Subscript>),
+    /// `a.f = ...`, with one name for each level of composite types.
+    Field(Ident, Vec<Ident>),
 }
 
 /// DELETE.

@@ -67,6 +67,7 @@ pub enum MovedKind {
     View,
     MaterializedView,
     Type,
+    Domain,
 }
 
 impl SetSchema {
@@ -78,6 +79,7 @@ impl SetSchema {
             MovedKind::View => "ALTER VIEW",
             MovedKind::MaterializedView => "ALTER MATERIALIZED VIEW",
             MovedKind::Type => "ALTER TYPE",
+            MovedKind::Domain => "ALTER DOMAIN",
         }
     }
 }

@@ -1,11 +1,14 @@
-//! CREATE, ALTER and DROP TYPE.
+//! CREATE, ALTER and DROP of types and domains.
 
 use std::fmt::{self, Display, Formatter};
 
 use super::list::list;
-use super::{DropBehavior, Ident, Literal, ObjectName};
+use super::{
+    Attribute, AttributeAction, CreateDomain, DomainAction, DropBehavior, Ident, Literal,
+    ObjectName,
+};
 
-/// A statement about enums.
+/// A statement about enums, composite types or domains.
 #[derive(Clone, Debug)]
 pub enum TypeStatement {
     /// `CREATE TYPE ... AS ENUM`.
@@ -24,8 +27,18 @@ pub enum TypeStatement {
         /// The change.
         action: TypeAction,
     },
-    /// DROP TYPE.
+    /// `CREATE TYPE name AS (attributes)`.
+    CreateComposite(ObjectName, Vec<Attribute>),
+    /// An ALTER TYPE that changes attributes.
+    AlterAttributes(ObjectName, Vec<AttributeAction>),
+    /// CREATE DOMAIN.
+    CreateDomain(Box<CreateDomain>),
+    /// ALTER DOMAIN.
+    AlterDomain(ObjectName, Box<DomainAction>),
+    /// DROP TYPE or DROP DOMAIN.
     Drop {
+        /// Whether it is DROP DOMAIN.
+        is_domain: bool,
         /// The types.
         names: Vec<ObjectName>,
         /// `IF EXISTS`.
@@ -68,8 +81,11 @@ impl TypeStatement {
     /// Returns the command tag.
     pub fn tag(&self) -> &'static str {
         match self {
-            Self::Create { .. } => "CREATE TYPE",
-            Self::Alter { .. } => "ALTER TYPE",
+            Self::Create { .. } | Self::CreateComposite(..) => "CREATE TYPE",
+            Self::Alter { .. } | Self::AlterAttributes(..) => "ALTER TYPE",
+            Self::CreateDomain(_) => "CREATE DOMAIN",
+            Self::AlterDomain(..) => "ALTER DOMAIN",
+            Self::Drop { is_domain: true, .. } => "DROP DOMAIN",
             Self::Drop { .. } => "DROP TYPE",
         }
     }
@@ -92,8 +108,19 @@ impl Display for TypeStatement {
                 f.write_str(")")
             }
             Self::Alter { name, action } => write!(f, "ALTER TYPE {name} {action}"),
-            Self::Drop { names, if_exists, behavior } => {
-                write!(f, "DROP TYPE {}", if *if_exists { "IF EXISTS " } else { "" })?;
+            Self::CreateComposite(name, attributes) => {
+                write!(f, "CREATE TYPE {name} AS (")?;
+                list(f, attributes)?;
+                f.write_str(")")
+            }
+            Self::AlterAttributes(name, actions) => {
+                write!(f, "ALTER TYPE {name} ")?;
+                list(f, actions)
+            }
+            Self::CreateDomain(create) => create.fmt(f),
+            Self::AlterDomain(name, action) => write!(f, "ALTER DOMAIN {name} {action}"),
+            Self::Drop { names, if_exists, behavior, .. } => {
+                write!(f, "{} {}", self.tag(), if *if_exists { "IF EXISTS " } else { "" })?;
                 list(f, names)?;
                 behavior.fmt(f)
             }

@@ -49,6 +49,7 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
         }
         Some("SCHEMA") => schemas::rename_schema(cursor),
         Some("VIEW") => view::alter_view(cursor, start),
+        Some("DOMAIN") => super::domain::alter_domain(cursor),
         Some("TYPE") => user_type::alter_type(cursor, start),
         Some("SEQUENCE") => {
             cursor.eat_words(&["ALTER", "SEQUENCE"]);

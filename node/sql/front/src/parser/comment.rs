@@ -6,7 +6,7 @@ use crate::error::{ParseError, Result};
 use crate::lexer::Token;
 
 /// The first keywords of the other kinds of object that PostgreSQL can comment on.
-const OTHER_KINDS: &str = "ACCESS AGGREGATE CAST COLLATION CONVERSION DOMAIN EVENT FOREIGN \
+const OTHER_KINDS: &str = "ACCESS AGGREGATE CAST COLLATION CONVERSION EVENT FOREIGN \
     FUNCTION LANGUAGE LARGE OPERATOR POLICY PROCEDURAL PROCEDURE PUBLICATION ROLE \
     ROUTINE RULE SERVER STATISTICS SUBSCRIPTION TABLESPACE TEXT TRANSFORM TRIGGER";
 
@@ -39,12 +39,19 @@ fn object(cursor: &mut Cursor<'_>) -> Result<CommentObject> {
         "INDEX" => |cursor| cursor.table_or_index().map(CommentObject::Index),
         "SCHEMA" => |cursor| cursor.object_name().map(CommentObject::Schema),
         "TYPE" => |cursor| cursor.object_name().map(CommentObject::Type),
+        "DOMAIN" => |cursor| cursor.object_name().map(CommentObject::Domain),
         "DATABASE" => |cursor| cursor.ident().map(CommentObject::Database),
         "EXTENSION" => |cursor| cursor.ident().map(CommentObject::Extension),
         "COLUMN" => column,
         "CONSTRAINT" => |cursor| {
             let name = cursor.ident()?;
             cursor.expect_word("ON")?;
+            if cursor.is_name_at(1)
+                && !cursor.lexeme(1).is_any(&["IS"])
+                && cursor.eat_word("DOMAIN")
+            {
+                return Ok(CommentObject::DomainConstraint { name, domain: cursor.object_name()? });
+            }
             Ok(CommentObject::Constraint { name, table: cursor.object_name()? })
         },
         _ if OTHER_KINDS.split(' ').any(|other| other == kind) => {

@@ -40,6 +40,9 @@ pub(super) fn create(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if view::creates_view(cursor) {
         return view::create_view(cursor, start);
     }
+    if cursor.eat_word("DOMAIN") {
+        return super::domain::create_domain(cursor);
+    }
     if cursor.eat_word("TYPE") {
         return user_type::create_type(cursor, start);
     }

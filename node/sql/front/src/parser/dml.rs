@@ -120,7 +120,16 @@ impl Cursor<'_> {
                     while cursor.at(Token::LBracket) {
                         subscripts.push(*cursor.subscript()?);
                     }
+                    cursor.refuse(&["."], "an assignment to a field of an element")?;
                     AssignmentTarget::Elements(column, subscripts)
+                }
+                false if cursor.peek_nth(1) == Token::Period => {
+                    let (column, mut path) = (cursor.ident()?, Vec::new());
+                    while cursor.eat(Token::Period) {
+                        path.push(cursor.any_ident()?);
+                    }
+                    cursor.refuse(&["["], "an assignment to an element of a field")?;
+                    AssignmentTarget::Field(column, path)
                 }
                 false => AssignmentTarget::Column(cursor.ident()?),
             };
@@ -132,6 +141,7 @@ impl Cursor<'_> {
     pub(super) fn target_column(&mut self) -> Result<Ident> {
         let column = self.ident()?;
         self.refuse(&["["], "an element of an array in a list of columns")?;
+        self.refuse(&["."], "a field in a list of columns")?;
         Ok(column)
     }
 

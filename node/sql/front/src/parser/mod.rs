@@ -13,6 +13,7 @@ mod create;
 mod cursor;
 mod declare;
 mod dml;
+mod domain;
 mod escape;
 mod expr;
 mod extension;
@@ -259,7 +260,10 @@ fn drop_object(cursor: &mut Cursor<'_>) -> Result<Statement> {
         return view::drop_view(cursor, true);
     }
     if cursor.eat_word("TYPE") {
-        return user_type::drop_type(cursor);
+        return user_type::drop_type(cursor, false);
+    }
+    if cursor.eat_word("DOMAIN") {
+        return user_type::drop_type(cursor, true);
     }
     if cursor.eat_word("POLICY") {
         return policy::drop_policy(cursor);

@@ -172,8 +172,10 @@ pub(super) fn sets_owner(cursor: &Cursor<'_>) -> bool {
     while at < 9 && cursor.peek_nth(at + 1) == Token::Period {
         at += 2;
     }
-    matches!(word(1).as_str(), "DATABASE" | "SCHEMA" | "TABLE" | "SEQUENCE" | "VIEW" | "TYPE")
-        && word(at + 1) == "OWNER"
+    matches!(
+        word(1).as_str(),
+        "DATABASE" | "SCHEMA" | "TABLE" | "SEQUENCE" | "VIEW" | "TYPE" | "DOMAIN"
+    ) && word(at + 1) == "OWNER"
         && word(at + 2) == "TO"
 }
 
@@ -190,6 +192,7 @@ pub(super) fn set_owner(cursor: &mut Cursor<'_>) -> Result<Statement> {
         "SCHEMA" => GrantTarget::Schemas(vec![cursor.object_name()?]),
         "SEQUENCE" => GrantTarget::Sequences(vec![cursor.object_name()?]),
         "VIEW" => GrantTarget::Views(vec![cursor.object_name()?]),
+        "DOMAIN" => GrantTarget::Domains(vec![cursor.object_name()?]),
         "TYPE" => GrantTarget::Types(vec![cursor.object_name()?]),
         _ => GrantTarget::Tables(vec![cursor.object_name()?]),
     };

@@ -57,6 +57,7 @@ pub(super) fn moved_kind(cursor: &Cursor<'_>) -> Option<MovedKind> {
         "SEQUENCE" => MovedKind::Sequence,
         "VIEW" => MovedKind::View,
         "TYPE" => MovedKind::Type,
+        "DOMAIN" => MovedKind::Domain,
         _ => return None,
     };
     (word(at + 1) == "SET" && word(at + 2) == "SCHEMA").then_some(kind)
@@ -66,7 +67,8 @@ pub(super) fn moved_kind(cursor: &Cursor<'_>) -> Option<MovedKind> {
 pub(super) fn set_schema(cursor: &mut Cursor<'_>, kind: MovedKind) -> Result<Statement> {
     cursor.expect_word("ALTER")?;
     cursor.next();
-    let if_exists = kind != MovedKind::Type && cursor.eat_words(&["IF", "EXISTS"]);
+    let if_exists =
+        !matches!(kind, MovedKind::Type | MovedKind::Domain) && cursor.eat_words(&["IF", "EXISTS"]);
     cursor.eat_word("ONLY");
     let name = cursor.object_name()?;
     ["SET", "SCHEMA"].iter().try_for_each(|word| cursor.expect_word(word))?;

@@ -1,6 +1,7 @@
 //! Parsing of CREATE, ALTER and DROP TYPE.
 
 use super::cursor::Cursor;
+use super::domain::{attribute, attribute_actions};
 use crate::ast::{Expr, LabelPlace, Literal, Pos, Statement, TypeAction, TypeStatement};
 use crate::error::{ParseError, Result};
 use crate::lexer::Token;
@@ -26,8 +27,15 @@ fn label(cursor: &mut Cursor<'_>) -> Result<String> {
 pub(super) fn create_type(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
     let name = cursor.object_name()?;
+    if !if_not_exists && cursor.peek_nth(1) == Token::LParen && cursor.eat_word("AS") {
+        let attributes = cursor.in_parens(|cursor| match cursor.at(Token::RParen) {
+            true => Ok(Vec::new()),
+            false => cursor.comma_separated(attribute),
+        })?;
+        return Ok(statement(TypeStatement::CreateComposite(name, attributes)));
+    }
     if !cursor.eat_words(&["AS", "ENUM"]) {
-        return Err(ParseError::unsupported("CREATE TYPE other than AS ENUM", start));
+        return Err(ParseError::unsupported("this form of CREATE TYPE", start));
     }
     cursor.expect(Token::LParen)?;
     let is_empty = cursor.peek_nth(0) == Token::RParen;
@@ -40,6 +48,9 @@ pub(super) fn create_type(cursor: &mut Cursor<'_>, start: Pos) -> Result<Stateme
 pub(super) fn alter_type(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     cursor.eat_words(&["ALTER", "TYPE"]);
     let name = cursor.object_name()?;
+    if cursor.peek_nth_word(1).as_deref() == Some("ATTRIBUTE") {
+        return Ok(statement(TypeStatement::AlterAttributes(name, attribute_actions(cursor)?)));
+    }
     let action = if cursor.eat_words(&["ADD", "VALUE"]) {
         let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
         let new = label(cursor)?;
@@ -65,9 +76,14 @@ pub(super) fn alter_type(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statemen
     Ok(statement(TypeStatement::Alter { name, action }))
 }
 
-/// Parses the rest of a statement after `DROP TYPE`.
-pub(super) fn drop_type(cursor: &mut Cursor<'_>) -> Result<Statement> {
+/// Parses the rest of a statement after `DROP TYPE` or `DROP DOMAIN`.
+pub(super) fn drop_type(cursor: &mut Cursor<'_>, is_domain: bool) -> Result<Statement> {
     let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
     let names = cursor.object_names()?;
-    Ok(statement(TypeStatement::Drop { names, if_exists, behavior: cursor.drop_behavior() }))
+    Ok(statement(TypeStatement::Drop {
+        is_domain,
+        names,
+        if_exists,
+        behavior: cursor.drop_behavior(),
+    }))
 }

@@ -9,6 +9,7 @@ use crdb_value::{ArrayValue, Datum, Result, SqlError, SqlState, SqlType, TypeSpe
 
 use super::Analyzer;
 use super::composite::integer;
+use super::domains::element_spec;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Scope};
 use super::types::common_type;
@@ -38,6 +39,7 @@ impl Analyzer<'_> {
     pub(super) fn array(&mut self, items: Vec<Typed>, pos: ast::Pos) -> Result<Typed> {
         let types: Vec<SqlType> = items.iter().map(Typed::ty).collect();
         let elem = common_type("ARRAY", &types, self.semantics())?;
+        let shared = self.common_spec(elem, &Vec::from_iter(items.iter().map(|it| it.spec)));
         let items =
             items.into_iter().map(|i| self.coerce_implicit(i, elem)).collect::<Result<_>>()?;
         if let SqlType::Array(_) = elem {
@@ -47,7 +49,11 @@ impl Analyzer<'_> {
         let array = elem.array_of().ok_or_else(|| {
             SqlError::unsupported(format!("an array of {elem}")).with_position(pos.0)
         })?;
-        Ok(Typed::new(Raw::Array { elem, items }, array))
+        let spec = match shared.domain_oid() {
+            Some(domain) => TypeSpec { ty: array, domain: domain + 1, ..shared },
+            None => TypeSpec::plain(array),
+        };
+        Ok(Typed::of(Raw::Array { elem, items }, spec))
     }
 
     /// Analyzes `ARRAY[items]` in a cast to the type `array`. As in PostgreSQL, each item is cast,
@@ -63,7 +69,7 @@ impl Analyzer<'_> {
             ast::Expr::Array(inner, _) => {
                 Ok(Typed::new(self.cast_items(scope, inner, array, clause)?, array))
             }
-            other => self.expr(scope, other, clause),
+            other => self.expr_for(scope, other, (array.element(), CastContext::Explicit), clause),
         };
         let items: Vec<Typed> =
             crdb_value::stack::maybe_grow(|| items.iter().map(item).collect::<Result<_>>())?;
@@ -111,7 +117,8 @@ impl Analyzer<'_> {
             (SqlType::Jsonb, _) if !is_slice(&subscripts) => {
                 self.json_subscripts(scope, whole, (&subscripts, pos), clause)
             }
-            (ty @ SqlType::Array(elem), _) => {
+            (ty @ SqlType::Array(_), _) => {
+                let spec = element_spec(self.snapshot, whole.spec);
                 if subscripts.len() > 1 {
                     self.gate("an array of several dimensions")?;
                 }
@@ -119,12 +126,12 @@ impl Analyzer<'_> {
                 let args = [vec![whole.expr], operands].concat();
                 Ok(match <[Raw; 2]>::try_from(args) {
                     Ok([array, at]) => {
-                        Typed::new(Raw::Subscript(Box::new(array), Box::new(at)), *elem)
+                        Typed::of(Raw::Subscript(Box::new(array), Box::new(at)), spec)
                     }
                     Err(args) if is_slice(&subscripts) => {
                         Typed::new(array_call(&SLICE, args, ty), ty)
                     }
-                    Err(args) => Typed::new(array_call(&ELEMENT, args, ty), *elem),
+                    Err(args) => Typed::of(array_call(&ELEMENT, args, ty), spec),
                 })
             }
             _ => Err(not_array_error(given, pos)),
@@ -218,7 +225,7 @@ impl Analyzer<'_> {
                 SqlError::unsupported("DEFAULT for a part of an array").with_position(pos.0)
             );
         }
-        let value = self.expr(scope, value, clause)?;
+        let value = self.expr_for(scope, value, (takes, CastContext::Assignment), clause)?;
         let value = self.coerce(value, TypeSpec::plain(takes), CastContext::Assignment)?;
         let args =
             [vec![array.expr, value], self.subscript_operands(scope, ty, &subscripts, clause)?]

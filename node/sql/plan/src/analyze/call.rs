@@ -65,7 +65,7 @@ impl Analyzer<'_> {
             )
             .with_position(pos.0));
         };
-        let args = self.exprs(scope, args, clause)?;
+        let args = self.call_arguments(scope, (&name, args), clause)?;
         let result = self.resolve_call(call, args, None).map_err(|e| at(e, pos))?;
         if has_srf(&result.expr) {
             self.check_srf_allowed(clause).map_err(|e| at(e, pos))?;
@@ -103,8 +103,8 @@ impl Analyzer<'_> {
             "if" => return self.if_function(args),
             "pg_typeof" => {
                 args.iter().try_for_each(|it| self.check_determined(it))?;
-                let ty = args.first().map_or(SqlType::Unknown, Typed::ty);
-                let shown = Raw::Const(Datum::Oid(ty.oid()));
+                let oid = args.first().map_or(SqlType::Unknown.oid(), |it| it.spec.declared().0);
+                let shown = Raw::Const(Datum::Oid(oid));
                 let Some(arg) = args.into_iter().next().filter(|arg| !is_plain(&arg.expr)) else {
                     return Ok(Typed::new(shown, SqlType::Regtype));
                 };
@@ -211,7 +211,7 @@ impl Analyzer<'_> {
             }
             _ => self.semantics(),
         };
-        let binding = Binding { args: types, result, fields, semantics };
+        let binding = Binding { args: types, result, fields, semantics, check: None };
         let call = if is_variadic && entry.variadic {
             operands.insert(0, Raw::Const(Datum::Oid(procs::oid_of_overload(entry))));
             Raw::Call(FuncRef::bound(&SPREAD, binding), operands)
@@ -224,6 +224,9 @@ impl Analyzer<'_> {
         } else {
             call
         };
+        // The columns that a query defines may have domains.
+        let expr =
+            if result == SqlType::Record { self.with_domain_checks(expr, spec)? } else { expr };
         Ok(Typed::of(expr, spec))
     }
 

@@ -64,7 +64,7 @@ pub(super) fn attach_sequence(
     (identity, pos): (Option<&ast::Identity>, ast::Pos),
     column: &mut ColumnDesc,
 ) -> Result<SequenceDesc> {
-    if !column.spec.ty.is_int() {
+    if !column.spec.ty.is_int() || column.spec.domain != 0 {
         return Err(identity_type_error().with_position(pos.0));
     }
     let is_taken = |name: &str| {
@@ -242,7 +242,9 @@ fn check_default(
     analyzer.is_new_definition = true;
     analyzer.gate_syntax(|visitor| e.clone().visit(visitor))?;
     let expr = analyzer.as_stored(e, |analyzer, e| {
-        let typed = analyzer.expr(&mut Scope::default(), e, Clause::Plain("DEFAULT expressions"));
+        let (wanted, clause) =
+            ((column.spec.ty, CastContext::Assignment), Clause::Plain("DEFAULT expressions"));
+        let typed = analyzer.expr_for(&mut Scope::default(), e, wanted, clause);
         let typed = typed.map_err(|error| match error.code {
             SqlState::UNDEFINED_COLUMN => SqlError::new(
                 SqlState::FEATURE_NOT_SUPPORTED,

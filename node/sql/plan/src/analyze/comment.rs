@@ -9,10 +9,10 @@ use crdb_sql_catalog::{
 };
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::CommentObject;
-use crdb_value::{Result, SqlError, SqlState};
+use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::context::AnalysisContext;
-use super::enums::{find_enum, undefined_type};
+use super::enums::{find_domain, undefined_type, user_type};
 use super::names::{NamedRelation, column_id, display_name, index_name, lookup_table};
 use super::objects::{resolve_database, resolve_schema};
 
@@ -26,8 +26,60 @@ pub enum Commented<'a> {
     /// The initial schema of a database.
     Public(&'a DatabaseDesc),
     Schema(&'a SchemaDesc),
-    Type(&'a EnumDesc),
+    Type(&'a EnumDesc, TypePart),
     Extension(&'a DatabaseDesc, &'a str),
+}
+
+/// The part of a user's type that a comment is on.
+#[derive(Clone, Copy)]
+pub enum TypePart {
+    Whole,
+    /// A constraint of a domain, by position.
+    Check(usize),
+    /// An attribute of a composite type, by position.
+    Attribute(usize),
+}
+
+/// Resolves the object of a COMMENT ON if it is a user's type or a part of one.
+fn type_part<'a>(
+    info: AnalysisContext<'_>,
+    catalog: &'a CatalogData,
+    rights: &Rights,
+    object: &CommentObject,
+) -> Result<Option<Commented<'a>>> {
+    let find = |name, is_domain| match find_domain(&info.env.path, catalog, (name, is_domain)) {
+        Err(error) if error.code == SqlState::WRONG_OBJECT_TYPE && !is_domain => {
+            Err(SqlError::unsupported("COMMENT ON a built-in type"))
+        }
+        found => found?.ok_or_else(|| undefined_type(name))?.check(rights, Access::Owner),
+    };
+    let missing = |code, kind: &str, name: &ast::Ident, ty: &EnumDesc| {
+        SqlError::new(code, format!("{kind} \"{}\" of type {} does not exist", name.value, ty.ty()))
+    };
+    let is_composite = |name| {
+        user_type(info, catalog, name).is_some_and(SqlType::is_row)
+            && lookup_table(info, catalog, name).is_err()
+    };
+    Ok(Some(match object {
+        CommentObject::Type(name) => Commented::Type(find(name, false)?, TypePart::Whole),
+        CommentObject::Domain(name) => Commented::Type(find(name, true)?, TypePart::Whole),
+        CommentObject::DomainConstraint { domain, name } => {
+            let ty = find(domain, true)?;
+            let at =
+                ty.domain.iter().flat_map(|it| &it.checks).position(|it| it.name == name.value);
+            let at =
+                at.ok_or_else(|| missing(SqlState::UNDEFINED_OBJECT, "constraint", name, ty))?;
+            Commented::Type(ty, TypePart::Check(at))
+        }
+        CommentObject::Column { table, column } if is_composite(table) => {
+            let ty = find(table, false)?;
+            let mut all = ty.composite.iter().flat_map(|it| &it.attributes);
+            let at = all.position(|it| it.name == column.value);
+            let at = at.ok_or_else(|| missing(SqlState::UNDEFINED_COLUMN, "column", column, ty))?;
+            Commented::Type(ty, TypePart::Attribute(at))
+        }
+        _ => return Ok(None),
+    }))
 }
 
 /// Resolves the object of a COMMENT ON, which its owner may change.
@@ -37,6 +89,9 @@ pub fn commented<'a>(
     rights: &Rights,
     object: &'a CommentObject,
 ) -> Result<Commented<'a>> {
+    if let Some(found) = type_part(info, catalog, rights, object)? {
+        return Ok(found);
+    }
     let database = |name: &str, access| resolve_database(catalog, name)?.check(rights, access);
     let relation = |name| relation(info, catalog, rights, name);
     let table = |name, kind| match relation(name)? {
@@ -78,15 +133,9 @@ pub fn commented<'a>(
                 .database_by_id(schema.id)
                 .map_or(Commented::Schema(schema), |it| Commented::Public(it))
         }
-        CommentObject::Type(name) => match find_enum(&info.env.path, catalog, name) {
-            Err(error) if error.code == SqlState::WRONG_OBJECT_TYPE => {
-                return Err(SqlError::unsupported("COMMENT ON a built-in type"));
-            }
-            found => {
-                let found = found?.ok_or_else(|| undefined_type(name))?;
-                Commented::Type(found.check(rights, Access::Owner)?)
-            }
-        },
+        CommentObject::Type(name)
+        | CommentObject::Domain(name)
+        | CommentObject::DomainConstraint { domain: name, .. } => return Err(undefined_type(name)),
         CommentObject::Database(name) => {
             Commented::Database(database(name.as_str(), Access::Owner)?)
         }

@@ -15,6 +15,11 @@ use super::scope::{Clause, Scope};
 const CHAINED_FIELDS_MAX: usize = 100;
 
 pub(super) fn no_operator(name: &str, left: SqlType, right: SqlType, pos: ast::Pos) -> SqlError {
+    if left.is_row() && right.is_row() && left != right {
+        return SqlError::unsupported(format!("{left} {name} {right} in this place"))
+            .with_hint("Cast both sides to one composite type.")
+            .with_position(pos.0);
+    }
     SqlError::new(
         SqlState::UNDEFINED_FUNCTION,
         format!("operator does not exist: {left} {name} {right}"),
@@ -35,6 +40,7 @@ impl Analyzer<'_> {
         name: &str,
         pos: ast::Pos,
     ) -> Result<(Raw, Raw)> {
+        let (l, r) = self.as_records(l, r)?;
         let (lt, rt) = (l.ty(), r.ty());
         // Record comparison does not coerce fields, so their types must be equal.
         if (lt, rt) == (SqlType::Record, SqlType::Record) {
@@ -83,6 +89,7 @@ impl Analyzer<'_> {
     }
 
     pub(super) fn compare(&mut self, op: CmpOp, l: Typed, r: Typed, pos: ast::Pos) -> Result<Raw> {
+        let (l, r) = self.as_records(l, r)?;
         let ty = self.comparison_type(l.ty(), r.ty());
         let keys = ty
             .map(|ty| self.comparison_keys(op, Operands::of([&l, &r]), ty))

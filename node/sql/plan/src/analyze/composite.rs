@@ -105,31 +105,25 @@ impl Analyzer<'_> {
     /// Returns the type of the records that have these fields.
     pub(super) fn record_type(&mut self, fields: &Fields) -> TypeSpec {
         self.records.push(Arc::clone(fields));
-        TypeSpec {
-            ty: SqlType::Record,
-            typmod: i32::try_from(self.records.len() - 1).unwrap_or(-1),
-        }
+        TypeSpec::new(SqlType::Record, i32::try_from(self.records.len() - 1).unwrap_or(-1))
     }
 
     /// Returns the name and expression of each field of a record.
     pub(super) fn fields(&self, record: Typed) -> Result<Vec<(String, Typed)>> {
-        if record.ty() != SqlType::Record {
-            return Err(SqlError::new(
-                SqlState::WRONG_OBJECT_TYPE,
-                format!("type {} is not composite", record.ty()),
-            ));
-        }
-        let fields = usize::try_from(record.spec.typmod).ok().and_then(|at| self.records.get(at));
-        let fields = fields.ok_or_else(|| {
-            SqlError::unsupported("field access on a record from a function, CASE or UNION")
-        })?;
-        let known = self.field_collations.get(&record.spec.typmod);
+        let fields = self.row_fields(record.spec)?;
+        let known = self
+            .field_collations
+            .get(&record.spec.typmod)
+            .filter(|_| record.ty() == SqlType::Record);
         let collation = |at: usize, ty: SqlType| match known.and_then(|it| it.get(at)) {
             Some(own) => *own,
             None => Operands::NONE.and(ty, record.collation).input(ty),
         };
         let values = match record.expr {
             Raw::Record(_, values) => values,
+            Raw::Cast { expr, from: SqlType::Record, .. } if matches!(*expr, Raw::Record(..)) => {
+                return self.fields(Typed::of(*expr, record.spec));
+            }
             whole => (1..)
                 .take(fields.len())
                 .map(|at| Raw::Subscript(Box::new(whole.clone()), Box::new(integer(at).expr)))

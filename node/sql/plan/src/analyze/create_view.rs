@@ -12,7 +12,7 @@ use crdb_sql_catalog::dialect_mark::StoredDialect;
 use crdb_sql_catalog::view::{BoundColumn, Reference, ReferenceKind, whole_row_reference};
 use crdb_sql_catalog::{CatalogData, ColumnDesc, Need, Object, RunAs, TableDesc, ViewDesc};
 use crdb_sqlfront::ast::{self, Ident, ObjectName, Visitor};
-use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::bindings::{Bindings, Numberer, record_pos, wildcard_pos};
@@ -158,7 +158,7 @@ fn view_columns(
             let message = format!("column \"{name}\" has pseudo-type {}", column.ty);
             return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
         }
-        let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
+        let spec = column.spec();
         let collation = stored_collation(info, name, column)?;
         columns.push(ColumnDesc { collation, ..ColumnDesc::new(id, name.clone(), spec) });
     }

@@ -111,7 +111,7 @@ impl EarlyNeeds<'_> {
 
     fn set_schema(self, set: &ast::SetSchema) -> Vec<Need> {
         let mut needs = match set.kind {
-            ast::MovedKind::Type => self.type_owner(&set.name),
+            ast::MovedKind::Type | ast::MovedKind::Domain => self.type_owner(&set.name),
             _ => self.owner(&set.name),
         };
         if let (false, Ok(name)) =
@@ -255,8 +255,12 @@ impl EarlyNeeds<'_> {
 
     fn user_type(self, statement: &ast::TypeStatement) -> Vec<Need> {
         match statement {
-            ast::TypeStatement::Create { name, .. } => self.create(name),
-            ast::TypeStatement::Alter { name, .. } => self.type_owner(name),
+            ast::TypeStatement::Create { name, .. }
+            | ast::TypeStatement::CreateComposite(name, _) => self.create(name),
+            ast::TypeStatement::CreateDomain(create) => self.create(&create.name),
+            ast::TypeStatement::Alter { name, .. }
+            | ast::TypeStatement::AlterAttributes(name, _)
+            | ast::TypeStatement::AlterDomain(name, _) => self.type_owner(name),
             ast::TypeStatement::Drop { names, .. } => {
                 names.iter().filter_map(|it| self.enum_id(it)).map(Need::Drop).collect()
             }

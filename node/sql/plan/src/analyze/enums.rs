@@ -1,11 +1,12 @@
-//! Analysis of enums: their names, their literals and their functions, also in the expressions that
-//! tables store.
+//! Analysis of the names of users' types, and of the literals and functions of enums, also in the
+//! expressions that tables store.
 //!
 //! A stored expression names each enum with its schema and without its database. Renaming a label,
 //! a type or a schema rewrites these expressions.
 
 use std::sync::Arc;
 
+use crdb_sql_catalog::type_forms::DeclaredType;
 use crdb_sql_catalog::{CatalogData, EnumDesc, Resolved, SearchPath, TableDesc};
 use crdb_sql_expr::FuncRef;
 use crdb_sql_expr::func::enums::{ENUM_FIRST, ENUM_LAST, ENUM_RANGE};
@@ -45,6 +46,36 @@ pub fn find_enum<'c>(
     }
 }
 
+/// Like [`find_enum`], for a statement about a domain if `is_domain` is set.
+pub fn find_domain<'c>(
+    path: &SearchPath,
+    catalog: &'c CatalogData,
+    (name, is_domain): (&ast::ObjectName, bool),
+) -> Result<Option<Resolved<&'c EnumDesc>>> {
+    let found = find_enum(path, catalog, name);
+    let is_other = match &found {
+        Ok(found) => found
+            .as_ref()
+            .and_then(|it| catalog.enum_by_id(it.id()))
+            .is_some_and(|it| it.domain.is_none()),
+        Err(error) => error.code == SqlState::WRONG_OBJECT_TYPE,
+    };
+    if is_domain && is_other {
+        let message = format!("\"{}\" is not a domain", display_name(name));
+        return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+    }
+    found
+}
+
+/// Replaces the name of a domain by its base type.
+pub(super) fn with_domain(catalog: &CatalogData, named: TypeSpec) -> Result<TypeSpec> {
+    if catalog.enum_of(named.ty).is_none_or(|it| it.domain.is_none()) {
+        return Ok(named);
+    }
+    let spec = catalog.declared_spec(DeclaredType::of(named));
+    spec.ok_or_else(|| SqlError::unsupported("an array of a domain over an array"))
+}
+
 /// Resolves the type of a column in a table of `database`.
 pub(super) fn column_type(
     info: AnalysisContext<'_>,
@@ -53,7 +84,8 @@ pub(super) fn column_type(
     name: &ast::TypeName,
 ) -> Result<TypeSpec> {
     let spec = type_spec(name, info.env.dialect, user_type(info, catalog, &name.name))?;
-    check_type_database(catalog, database, spec.ty).map(|()| spec)
+    check_type_database(catalog, database, spec.ty.oid())?;
+    with_domain(catalog, spec)
 }
 
 /// Resolves the name of an enum or its array type in the session's search path.
@@ -97,15 +129,15 @@ pub(super) fn with_qualified_types(
             .or_else(|| user_type(info, catalog, &cast.name));
         if let Some((ty, desc)) = found.and_then(|ty| Some((ty, catalog.enum_of(ty)?))) {
             set_type_name(cast, ty, [catalog.schema_name(desc.schema), &desc.name]);
-            result = result.clone().and(check_type_database(catalog, database, ty));
+            result = result.clone().and(check_type_database(catalog, database, ty.oid()));
         }
     });
     result.map(|()| e)
 }
 
 /// Fails if a table of `database` cannot use a type.
-pub(super) fn check_type_database(catalog: &CatalogData, database: u64, ty: SqlType) -> Result<()> {
-    match catalog.enum_of(ty) {
+pub(super) fn check_type_database(catalog: &CatalogData, database: u64, oid: u32) -> Result<()> {
+    match catalog.enum_by_oid(oid) {
         Some(it) if it.database != database => {
             Err(SqlError::unsupported("a type of another database"))
         }
@@ -206,7 +238,7 @@ impl Analyzer<'_> {
             self.gate(&format!("the type {ty}"))?;
         }
         self.bind(|it| it.types.extend(user.map(|_| (ty.pos, spec.ty.oid()))));
-        Ok(spec)
+        with_domain(self.snapshot, spec)
     }
 
     /// Returns the constant for a literal of an enum, by the labels of the statement's catalog. For
@@ -215,6 +247,9 @@ impl Analyzer<'_> {
         let (Raw::Const(Datum::Text(text)), SqlType::Unknown) = (&typed.expr, typed.ty()) else {
             return Ok(None);
         };
+        if let SqlType::Composite(_) = to.element() {
+            return self.composite_literal(text, to).map(|it| Some(Raw::Const(it)));
+        }
         if let Some(ty) = self.snapshot.enum_of(to) {
             let format = FormatSettings { enums: Some(Arc::clone(ty) as _), ..Default::default() };
             let value = Datum::decode_text(to, text, &format)?;

@@ -3,6 +3,7 @@
 use crdb_settings::Dialect;
 use crdb_sql_catalog::dialect_mark;
 use crdb_sql_expr::func::syntax::{ILIKE, LIKE, SIMILAR};
+use crdb_sql_expr::func::user_types::{ROW_IS_NOT_NULL, ROW_IS_NULL};
 use crdb_sql_expr::func::{collate, integer_type};
 use crdb_sql_expr::{Binding, CmpOp, FuncRef, semantics_of, srf_not_allowed};
 use crdb_sqlfront::ast;
@@ -203,7 +204,7 @@ impl Analyzer<'_> {
             };
             let typmod = interval::typmod(fields, None).unwrap_or(-1);
             let spec =
-                self.common_spec(SqlType::Interval, &[TypeSpec { ty: SqlType::Interval, typmod }]);
+                self.common_spec(SqlType::Interval, &[TypeSpec::new(SqlType::Interval, typmod)]);
             return Ok(Typed::of(Raw::Const(Datum::Interval(interval?)), spec));
         }
         let spec = self.cast_type(ty)?;
@@ -211,14 +212,14 @@ impl Analyzer<'_> {
             |e: &ast::Expr| matches!(e, ast::Expr::Literal(Literal::String(_) | Literal::Null, _));
         let typed = match (e, spec.ty) {
             (ast::Expr::Array(items, _), SqlType::Array(elem))
-                if matches!(elem, SqlType::Enum(_))
+                if elem.enum_type().is_some()
                     || self.has_postgres_overloads()
                     || has_session_input(*elem)
                         && (items.is_empty() || items.iter().any(is_string)) =>
             {
                 Typed::new(self.cast_items(scope, items, spec.ty, clause)?, spec.ty)
             }
-            _ => self.expr(scope, e, clause)?,
+            _ => self.expr_for(scope, e, (spec.ty, CastContext::Explicit), clause)?,
         };
         Ok(Typed::of(self.coerce(typed, spec, CastContext::Explicit)?, spec))
     }
@@ -347,6 +348,10 @@ impl Analyzer<'_> {
         if test == ast::IsTest::Null {
             let typed = self.expr(scope, e, clause)?;
             self.check_determined(&typed)?;
+            if let SqlType::Composite(_) = typed.ty() {
+                let test = if negated { &ROW_IS_NOT_NULL } else { &ROW_IS_NULL };
+                return Ok(boolean(Raw::Call(FuncRef::new(test), vec![typed.expr])));
+            }
             let expr = if typed.ty() == SqlType::Unknown {
                 self.coerce_implicit(typed, SqlType::Text)?
             } else {

@@ -6,7 +6,7 @@ use crdb_sql_catalog::acl::{SELECT, UPDATE};
 use crdb_sql_catalog::{TableDesc, VirtualVisibility};
 use crdb_sqlfront::ast;
 use crdb_value::system_names::CRDB_INTERNAL;
-use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::function_name;
@@ -14,6 +14,7 @@ use super::collate::Operands;
 use super::index::apply_hint;
 use super::names::NamedRelation;
 use super::needs::virtual_needs;
+use super::raw::Raw;
 use super::row_security::PolicyUse;
 use super::scope::{Clause, Relation, Scope, ScopeColumn, table_scope};
 use super::sequence::sequence_relation;
@@ -196,12 +197,7 @@ impl Analyzer<'_> {
         let columns = self.info.tables.show_columns(&source.show)?;
         self.needs.add_virtual_table(VirtualVisibility::ByTables);
         let named = columns.into_iter().map(|column| {
-            ScopeColumn::new(
-                self.ids.add(),
-                None,
-                column.name,
-                TypeSpec { ty: column.ty, typmod: column.typmod },
-            )
+            ScopeColumn::new(self.ids.add(), None, column.name.clone(), column.spec())
         });
         let scope = Scope::of(named.collect());
         if !self.params.is_empty() {
@@ -237,14 +233,15 @@ impl Analyzer<'_> {
         }
         let defined = (!defined.is_empty()).then(|| defined.into());
         let mut scope = Scope::default();
-        let args = self.exprs(&mut scope, args, Clause::Plain("functions in FROM"))?;
+        let args =
+            self.call_arguments(&mut scope, (&name, args), Clause::Plain("functions in FROM"))?;
         let operands = Operands::of(&args);
         let mut call =
             self.resolve_call(&function.call, args, defined).map_err(|e| e.with_position(pos.0))?;
         call.collation = self.result_collation(operands, call.ty())?.of_output();
         let table =
             function.alias.as_ref().map_or(function.call.name.last(), |it| &it.name).value.clone();
-        let single = call.ty() != SqlType::Record;
+        let single = !call.ty().is_row();
         // A single column takes the table's name, unless the function names it.
         let column = match &*name {
             "pg_partition_ancestors" => "relid",
@@ -254,6 +251,13 @@ impl Analyzer<'_> {
         self.bind(|it| it.function_columns.extend(single.then(|| (pos, column.to_owned()))));
         // A record is computed once for all its fields.
         let mut plan = self.plan_srfs(Node::default(), &mut [&mut call.expr])?;
+        if !single && !matches!(call.expr, Raw::Record(..) | Raw::Column(_)) {
+            let mut row = vec![call.expr];
+            plan = self.plan_subqueries(plan, &mut row)?;
+            let row = self.computed(plan, row)?;
+            let column = row.columns.first().map_or(Raw::Const(Datum::Null), |id| Raw::Column(*id));
+            (plan, call.expr) = (row.node, column);
+        }
         let fields = if single { vec![(column.to_owned(), call)] } else { self.fields(call)? };
         let (described, mut exprs): (Vec<_>, Vec<_>) =
             fields.into_iter().map(|(name, it)| ((name, it.spec, it.collation), it.expr)).unzip();
@@ -300,7 +304,7 @@ impl Analyzer<'_> {
 
 fn relation_scope(relation: Relation, table: Option<String>) -> (Node, Scope) {
     let columns = relation.plan.columns.into_iter().zip(relation.columns).map(|(id, column)| {
-        let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
+        let spec = column.spec();
         let collation = column.collation.of_output();
         ScopeColumn { collation, ..ScopeColumn::new(id, table.clone(), column.name, spec) }
     });

@@ -27,9 +27,8 @@ pub fn new_materialized_view(
         database.ok_or_else(|| SqlError::unsupported("temporary materialized views"))?.database;
     let (columns, view) = new_view(info, catalog, create, (database, NewTable::OWN_ID))?;
     let outputs = Vec::from_iter(columns.iter().map(|it| Column {
-        typmod: it.spec.typmod,
         collation: Derivation::of_stored(it.collation),
-        ..Column::new(it.name.as_str(), it.spec.ty)
+        ..Column::of(it.name.as_str(), it.spec)
     }));
     let table = ast::CreateTable::empty(create.name.clone(), ast::Persistence::default());
     let mut new = new_table(info, catalog, &table, &outputs)?;

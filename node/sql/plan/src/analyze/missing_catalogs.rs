@@ -11,10 +11,10 @@ const OF_PG_CATALOG: &str = "\
     pg_stat_xact_user_tables pg_statistic pg_stats_ext pg_stats_ext_exprs pg_timezone_abbrevs";
 
 const OF_INFORMATION_SCHEMA: &str = "\
-    administrable_role_authorizations attributes character_sets check_constraint_routine_usage \
-    collation_character_set_applicability collations column_column_usage column_domain_usage \
+    administrable_role_authorizations character_sets check_constraint_routine_usage \
+    collation_character_set_applicability collations column_column_usage \
     column_options column_udt_usage constraint_table_usage data_type_privileges \
-    domain_constraints domain_udt_usage domains element_types foreign_data_wrapper_options \
+    domain_udt_usage element_types foreign_data_wrapper_options \
     foreign_data_wrappers foreign_server_options foreign_servers foreign_table_options \
     foreign_tables information_schema_catalog_name parameters role_column_grants \
     role_routine_grants role_udt_grants role_usage_grants routine_column_usage \

@@ -16,12 +16,14 @@ mod column;
 mod comment;
 mod comparison;
 mod composite;
+mod composite_types;
 mod conflict;
 mod constraint;
 mod context;
 mod conversion;
 mod create_view;
 mod dialect;
+mod domains;
 mod early_needs;
 mod effects;
 mod enums;
@@ -67,6 +69,7 @@ mod subquery;
 mod table;
 mod table_source;
 mod time_literals;
+mod type_definition;
 mod types;
 mod utility;
 mod version_gate;
@@ -76,6 +79,7 @@ mod with;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use self::context::is_finalized;
 pub use alter::{
@@ -83,19 +87,22 @@ pub use alter::{
     validate_constraint,
 };
 pub use column::next_value_call;
-pub use comment::{Commented, commented};
+pub use comment::{Commented, TypePart, commented};
 pub use constraint::{add_constraint, check_referenced, dependent_keys};
 pub use context::{AnalysisContext, ListStores, Params, SystemSchema};
 pub use conversion::statement_env;
 use crdb_settings::Dialect;
 use crdb_sql_catalog::acl::SELECT;
 use crdb_sql_catalog::{CatalogData, PlanNeeds, ResolvedTable, RunAs, TableUse};
-use crdb_sql_expr::{EvalCtx, KeyOrder};
+use crdb_sql_expr::{EvalCtx, KeyOrder, ValueCheck};
 use crdb_sqlfront::ast;
+use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 pub use create_view::{new_condition, new_view};
 pub use early_needs::check_early_needs;
-pub use enums::{find_enum, named_enums, undefined_type, with_renamed_labels, with_renamed_types};
+pub use enums::{
+    find_domain, find_enum, named_enums, undefined_type, with_renamed_labels, with_renamed_types,
+};
 pub use index::{add_index, is_index_name, readable_indexes};
 pub use inheritance::{Inheritance, inherited_primary_key};
 pub use locality::{
@@ -115,10 +122,12 @@ pub use partitioned_table::{partition_definition, partition_place};
 pub use rules::{job_rules, verified_rules};
 pub use sequence::{apply_options, new_sequence};
 pub use table::{new_table, with_primary_key};
+pub use type_definition::TypeDefiner;
 pub use utility::{parameter_types, zone_field_type};
 
 use self::bindings::Bindings;
 use self::collate::Operands;
+use self::domains::may_have_constraints;
 use self::locked_items::LockedItems;
 use self::names::{NamedRelation, lookup_except};
 use self::raw::{Raw, Typed, lower};
@@ -178,6 +187,8 @@ pub(crate) struct Analyzer<'a> {
     field_collations: BTreeMap<i32, Vec<Derivation>>,
     /// The collations of the operands so far of the expression that is being analyzed.
     operands: Operands,
+    /// The constraints of the types that were needed so far.
+    value_checks: HashMap<TypeSpec, Option<Arc<ValueCheck>>>,
     /// Whether the arguments of an aggregate are being analyzed.
     in_aggregate: bool,
     /// The name of the column of the scalar subquery that was analyzed last.
@@ -251,6 +262,7 @@ impl<'a> Analyzer<'a> {
             records: Vec::new(),
             field_collations: BTreeMap::new(),
             operands: Operands::NONE,
+            value_checks: HashMap::new(),
             in_aggregate: false,
             subquery_column: None,
             terms: 0,
@@ -322,7 +334,7 @@ pub fn constant(
         Analyzer::new(info, catalog, params.types.iter().copied().map(Some).collect());
     let typed = analyzer.expr(&mut Scope::default(), e, Clause::Plain("constants"))?;
     let expr = analyzer
-        .coerce(typed, spec, crdb_value::cast::CastContext::Assignment)
+        .coerce(typed, spec, CastContext::Assignment)
         .map_err(|error| error.with_position(e.pos().0))?;
     if expr.any(&mut |part| matches!(part, Raw::Unplanned(..))) {
         return Err(SqlError::unsupported("a subquery here").with_position(e.pos().0));
@@ -482,7 +494,11 @@ impl<'a> Analyzer<'a> {
         let index = usize::from(number).checked_sub(1);
         let known = index.and_then(|i| self.params.get(i)).copied();
         match (index, known) {
-            (Some(i), Some(ty)) => Ok(Typed::new(Raw::Param(i), ty.unwrap_or(SqlType::Unknown))),
+            (Some(i), Some(ty)) => {
+                // Decoding a composite value does not check the domains of its fields.
+                let spec = TypeSpec::plain(ty.unwrap_or(SqlType::Unknown));
+                Ok(Typed::of(self.with_domain_checks(Raw::Param(i), spec)?, spec))
+            }
             _ => Err(SqlError::new(
                 SqlState::UNDEFINED_PARAMETER,
                 format!("there is no parameter ${number}"),
@@ -492,18 +508,31 @@ impl<'a> Analyzer<'a> {
     }
 
     /// Coerces an expression to a type, using only the casts that `context` allows.
-    fn coerce(
-        &mut self,
-        typed: Typed,
-        to: TypeSpec,
-        context: crdb_value::cast::CastContext,
-    ) -> Result<Raw> {
+    fn coerce(&mut self, typed: Typed, to: TypeSpec, context: CastContext) -> Result<Raw> {
         self.gate_literal(&typed, to.ty)?;
-        if let Some(value) = self.bind_literal(&typed, to.ty)? {
-            return Ok(value);
+        let from = typed.spec;
+        let value = if let Some(value) = self.bind_literal(&typed, to.ty)? {
+            value
+        } else if from.ty.element() == SqlType::Record
+            && matches!(to.ty.element(), SqlType::Composite(_))
+        {
+            self.record_as(typed, to.ty, context)?
+        } else {
+            let format = self.format();
+            coerce(
+                &mut self.params,
+                &format,
+                Typed { spec: from.base(), ..typed },
+                to.base(),
+                context,
+            )?
+        };
+        let is_checked = from.ty == to.ty && [0, from.domain].contains(&to.domain);
+        if is_checked || !may_have_constraints(to) {
+            Ok(value)
+        } else {
+            self.with_domain_checks(value, to)
         }
-        let format = self.format();
-        coerce(&mut self.params, &format, typed, to, context)
     }
 
     /// Returns the order of a sort key of type `ty`.
@@ -519,6 +548,6 @@ impl<'a> Analyzer<'a> {
     }
 
     fn coerce_implicit(&mut self, typed: Typed, to: SqlType) -> Result<Raw> {
-        self.coerce(typed, TypeSpec::plain(to), crdb_value::cast::CastContext::Implicit)
+        self.coerce(typed, TypeSpec::plain(to), CastContext::Implicit)
     }
 }

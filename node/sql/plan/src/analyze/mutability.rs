@@ -46,6 +46,7 @@ fn has_mutable_input(ty: SqlType) -> bool {
     matches!(ty.category(), Category::DateTime | Category::Enum)
         || matches!(ty, SqlType::Interval | SqlType::Float4 | SqlType::Float8)
         || ty.is_oid()
+        || matches!(ty, SqlType::Composite(_))
 }
 
 fn has_mutable_output(ty: SqlType) -> bool {
@@ -72,7 +73,9 @@ fn has_mutable_text<U>(table: &TableDesc, e: &Expr<U>) -> bool {
 fn is_mutable_as_text(value: &Datum) -> bool {
     match value {
         Datum::Array(array) => array.items.iter().any(is_mutable_as_text),
-        Datum::Record(record) => record.values.iter().any(is_mutable_as_text),
+        Datum::Record(record) => {
+            record.composite != 0 || record.values.iter().any(is_mutable_as_text)
+        }
         Datum::Null
         | Datum::Bool(_)
         | Datum::Int(_)

@@ -8,7 +8,7 @@ use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::GrantTarget;
 use crdb_value::{Result, SqlError, SqlState};
 
-use super::enums::{find_enum, undefined_type};
+use super::enums::{find_domain, undefined_type};
 use super::names::{table_name_in, undefined_database};
 
 /// Resolves the name of a database.
@@ -88,8 +88,9 @@ pub fn grant_objects(
                 let all = catalog.sequences(database).filter(|it| it.schema() == schema);
                 objects.extend(all.map(|it| Object::Relation(it.id)));
             }
-            GrantTarget::Types(_) => {
-                let found = find_enum(path, catalog, name)?;
+            GrantTarget::Types(_) | GrantTarget::Domains(_) => {
+                let is_domain = matches!(target, GrantTarget::Domains(_));
+                let found = find_domain(path, catalog, (name, is_domain))?;
                 objects.push(found.ok_or_else(|| undefined_type(name))?.object());
             }
             GrantTarget::Tables(_)

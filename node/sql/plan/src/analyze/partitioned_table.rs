@@ -124,7 +124,7 @@ fn check_columns(inheritance: &Inheritance<'_>, table: &Arc<TableDesc>) -> Resul
         let differs =
             |what| format!("child table \"{child}\" has different {what} for column \"{name}\"");
         let in_child = |what| mismatch(format!("column \"{name}\" in child table {what}"));
-        if (own.spec.ty.oid(), own.spec.typmod) != (column.spec.ty.oid(), column.spec.typmod) {
+        if own.spec != column.spec {
             return Err(mismatch(differs("type")));
         }
         if own.collation != column.collation {

@@ -239,9 +239,8 @@ impl Analyzer<'_> {
                 self.check_columns_comparable([l])?;
                 self.check_key(collation)?;
             }
-            let specs = [l, r].map(|it| TypeSpec { ty: it.ty, typmod: it.typmod });
-            let (typmod, collation) = (self.common_spec(*ty, &specs).typmod, collation.of_output());
-            Ok(Column { typmod, collation, ..Column::new(&l.name, *ty) })
+            let spec = self.common_spec(*ty, &[l, r].map(Column::spec));
+            Ok(Column { collation: collation.of_output(), ..Column::of(&l.name, spec) })
         };
         let columns = left.columns.iter().zip(&right.columns).zip(&types).map(column);
         let columns: Vec<Column> = columns.collect::<Result<_>>()?;

@@ -51,7 +51,7 @@ impl Analyzer<'_> {
         &self,
         columns: impl IntoIterator<Item = &'c Column>,
     ) -> Result<()> {
-        let mut specs = columns.into_iter().map(|it| TypeSpec { ty: it.ty, typmod: it.typmod });
+        let mut specs = columns.into_iter().map(|it| TypeSpec::new(it.ty, it.typmod));
         specs.try_for_each(|spec| self.check_fields_comparable(spec))
     }
 }

@@ -215,6 +215,7 @@ impl Analyzer<'_> {
             checks: Vec::new(),
             generated: Vec::new(),
             partition_constraint: None,
+            key_domains: Vec::new(),
             fills: Vec::new(),
             alteration: None,
             second_layout: None,
@@ -227,6 +228,7 @@ impl Analyzer<'_> {
         if changes.inserts || !changes.columns.is_empty() {
             rules.checks = self.checks(table)?;
             rules.partition_constraint = catalog.partition_constraint(table)?.map(Arc::new);
+            rules.key_domains = self.key_domains(table)?;
             rules.generated = self.generated_columns(table)?;
             self.plan_alteration(&mut rules)?;
         }

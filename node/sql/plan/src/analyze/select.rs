@@ -388,8 +388,7 @@ fn make_item(scope: &Scope, typed: Typed, name: String) -> OutputItem {
 
 /// Describes a column of the result, which may be a column of FROM.
 fn result_column(name: String, typed: &Typed, source: Option<&ScopeColumn>) -> Column {
-    let (typmod, collation) = (typed.spec.typmod, typed.collation);
-    let mut column = Column { typmod, collation, ..Column::new(name, typed.ty()) };
+    let mut column = Column { collation: typed.collation, ..Column::of(name, typed.spec) };
     if let Some((table, at)) = source.and_then(|it| it.origin.as_ref()) {
         let number = table.columns.get(*at).map_or(0, |it| table.column_number(it.id));
         (column.table_oid, column.attribute) = (table.oid(), i16::try_from(number).unwrap_or(0));

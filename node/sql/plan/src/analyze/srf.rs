@@ -7,12 +7,13 @@ use crdb_sql_expr::func::{Arg, Builtin, Call, array_at, call_error, overload, re
 use crdb_sql_expr::{FuncRef, SrfKind};
 use crdb_sqlfront::{RESERVED, ast};
 use crdb_value::cast::CastContext;
-use crdb_value::{Datum, Fields, Result, SqlType, TypeSpec};
+use crdb_value::{Datum, Fields, Result, SqlError, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::{function_name, needless_definitions_error, undefined};
 use super::collate::Operands;
 use super::composite::integer;
+use super::domains::element_spec;
 use super::raw::{Raw, Typed, Unplanned};
 use super::types::common_type;
 
@@ -43,6 +44,12 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         let name = &*function_name(&call.name);
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
+        if let Some(populated) = self.populate_call(call, &args)? {
+            return match defined.is_some() || call.is_variadic || !call.names.is_empty() {
+                true => Err(SqlError::unsupported(format!("this form of a call of {name}"))),
+                false => Ok(populated),
+            };
+        }
         if call.is_variadic || !call.names.is_empty() || defined.is_some() {
             let names = Vec::from_iter(call.names.iter().map(ast::Ident::as_str));
             let described = Call {
@@ -64,7 +71,13 @@ impl Analyzer<'_> {
                 let collation = self.result_collation(operands, value.ty())?;
                 Ok((column.to_owned(), Typed { collation, ..value }))
             };
-            let fields = columns.into_iter().map(column).collect::<Result<_>>()?;
+            let mut fields = Vec::new();
+            for (column, value) in columns.into_iter().map(column).collect::<Result<Vec<_>>>()? {
+                match value.ty() {
+                    SqlType::Composite(_) if name == "unnest" => fields.extend(self.fields(value)?),
+                    _ => fields.push((column, value)),
+                }
+            }
             return self.record(fields);
         }
         let result = self.call_named(name, args)?;
@@ -88,12 +101,14 @@ impl Analyzer<'_> {
             ("unnest", _) => return Err(undefined(name, &types)),
             _ => return self.call_function(name, args),
         };
+        let array = args.first().filter(|_| kind == SrfKind::Unnest);
+        let spec = array.map_or(TypeSpec::plain(result), |it| element_spec(self.snapshot, it.spec));
         let args = args
             .into_iter()
             .zip(takes)
             .map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(ty), CastContext::Assignment))
             .collect::<Result<_>>()?;
-        Ok(Typed::new(Raw::Unplanned(Unplanned::Set(kind), args), result))
+        Ok(Typed::of(Raw::Unplanned(Unplanned::Set(kind), args), spec))
     }
 
     /// Chooses the overload of `generate_series`. Returns it with its argument and result types.

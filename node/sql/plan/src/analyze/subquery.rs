@@ -137,8 +137,8 @@ impl Analyzer<'_> {
                 let nested = self.nested(scope, query, clause)?;
                 let ty = single_column(&nested, *pos)?;
                 self.subquery_column = nested.relation.columns.first().map(|it| it.name.clone());
-                let typmod = nested.relation.columns.first().map_or(-1, |it| it.typmod);
-                let spec = self.common_spec(ty, &[TypeSpec { ty, typmod }]);
+                let spec = self
+                    .common_spec(ty, nested.relation.columns.first().map(Column::spec).as_slice());
                 let collation = nested.collation();
                 let expr = self.wrap(nested, SubqueryKind::Scalar, Vec::new());
                 Ok(Typed { expr, spec, collation })
@@ -179,7 +179,7 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         let mut nested = self.nested(scope, query, clause)?;
         let field = |(id, column): (&ColumnId, &Column)| {
-            let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
+            let spec = column.spec();
             (
                 column.name.clone(),
                 Typed { expr: Raw::Column(*id), spec, collation: column.collation.of_output() },

@@ -50,7 +50,9 @@ pub fn new_table(
         columns.push(new_column(info, snapshot, &def, id, name.database)?);
     }
     let (key, key_name) = primary_key(create, &likes, &mut columns, &name.name)?;
-    columns.iter().try_for_each(|it| check_type_database(snapshot, name.database, it.spec.ty))?;
+    columns
+        .iter()
+        .try_for_each(|it| check_type_database(snapshot, name.database, it.spec.declared().0))?;
     let mut desc = TableDesc {
         id: NewTable::OWN_ID,
         acl: Default::default(),

@@ -60,7 +60,7 @@ pub(super) fn query_columns(
     let mut columns = Vec::new();
     for (at, column) in result.iter().enumerate() {
         let name = names.get(at).map_or(&column.name, |it| &it.value);
-        let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
+        let spec = column.spec();
         push_column(&mut columns, plain_column(name, spec))?.collation =
             stored_collation(info, name, column)?;
     }

@@ -79,7 +79,7 @@ fn with_modifiers(ty: SqlType, name: &ast::TypeName) -> Result<TypeSpec> {
             spec = if ty.is_string() {
                 TypeSpec::with_length(ty, length)
             } else {
-                TypeSpec { ty, typmod: length }
+                TypeSpec::new(ty, length)
             };
         }
         ast::TypeModifiers::Precision(precision, scale) if ty == SqlType::Numeric => {

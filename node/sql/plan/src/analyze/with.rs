@@ -270,7 +270,7 @@ impl Analyzer<'_> {
     /// Fails if the recursive term of the query `name` would widen the `columns` of its first term.
     fn check_recursive_types(&self, name: &str, columns: &[Column], step: &[Column]) -> Result<()> {
         for ((first, later), nth) in columns.iter().zip(step).zip(1..) {
-            let [first, later] = [first, later].map(|it| TypeSpec { ty: it.ty, typmod: it.typmod });
+            let [first, later] = [first, later].map(|it| TypeSpec::new(it.ty, it.typmod));
             let overall = common_type("UNION", &[first.ty, later.ty], self.semantics())?;
             let overall = self.common_spec(overall, &[first, later]);
             if overall != first {

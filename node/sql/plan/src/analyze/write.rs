@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use crdb_sql_catalog::acl::{INSERT, UPDATE};
+use crdb_sql_catalog::alteration::ColumnState;
 use crdb_sql_catalog::{ColumnDesc, IdentityKind, RunAs, TableDesc};
 use crdb_sql_expr::Expr;
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
-use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::conflict::use_arbiter_columns;
+use super::domains::without_check;
 use super::index::parse_stored;
 use super::locality::default_region;
 use super::raw::{Raw, Typed, lower};
@@ -102,18 +104,34 @@ impl Analyzer<'_> {
             (expr, _) => Typed { expr, ..typed },
         };
         let found = typed.ty();
-        self.coerce(typed, column.spec, CastContext::Assignment).map_err(|e| {
+        let spec =
+            if column.state == ColumnState::Dropping { column.spec.base() } else { column.spec };
+        let value = self.coerce(typed, spec, CastContext::Assignment).map_err(|e| {
             if e.code == SqlState::DATATYPE_MISMATCH {
                 type_mismatch_error(column, found)
             } else {
                 e
             }
-        })
+        })?;
+        // A parameter in a select list gets a composite type without the check of its fields.
+        if found == spec.ty && spec.domain == 0 {
+            self.with_domain_checks(value, spec)
+        } else {
+            Ok(value)
+        }
     }
 
-    /// Analyzes the DEFAULT expression of a column of `table`, if it has one.
+    /// Analyzes the DEFAULT expression of a column of `table`, or that of its domain. Without one, it
+    /// is a NULL that has to pass the domain's check.
     fn default_expr(&mut self, table: &TableDesc, column: &ColumnDesc) -> Result<Option<Raw>> {
-        let Some(text) = &column.default else { return Ok(None) };
+        let is_supplied = column.generated.is_none() && column.state != ColumnState::Dropping;
+        let domain = self.snapshot.domain_of(column.spec).filter(|_| is_supplied);
+        let Some(text) = column.default.as_ref().or(domain.and_then(|it| it.default_sql.as_ref()))
+        else {
+            let null =
+                domain.map(|_| self.with_domain_checks(Raw::Const(Datum::Null), column.spec));
+            return null.transpose();
+        };
         let gateway = self.info.env.node.region.as_deref();
         if let Some(region) = default_region(self.snapshot, column, gateway) {
             return Ok(Some(Raw::Const(region)));
@@ -124,8 +142,9 @@ impl Analyzer<'_> {
         let home = self.home;
         self.home = home.or(Some(table.database));
         let value = self.as_stored(&parse_stored(text)?, |this, e| {
-            let typed =
-                this.expr(&mut Scope::default(), e, Clause::Plain("DEFAULT expressions"))?;
+            let (wanted, clause) =
+                ((column.spec.ty, CastContext::Assignment), Clause::Plain("DEFAULT expressions"));
+            let typed = this.expr_for(&mut Scope::default(), e, wanted, clause)?;
             this.assign(typed, column)
         });
         self.default_sequences.clear();
@@ -317,7 +336,7 @@ impl Analyzer<'_> {
         let mut exprs = Vec::new();
         for (at, (id, column)) in targets.iter().zip(plan.columns.iter().zip(&columns)) {
             let Some(desc) = table.columns.get(*at) else { continue };
-            let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
+            let spec = column.spec();
             exprs.push(self.assign(Typed::of(Raw::Column(*id), spec), desc)?);
         }
         Ok((self.computed(plan.node, exprs)?, targets))
@@ -335,7 +354,9 @@ impl Analyzer<'_> {
             out.push(if matches!(e, ast::Expr::Default(_)) {
                 self.default_expr(table, column)?.unwrap_or(Raw::Const(Datum::Null))
             } else {
-                let typed = self.expr(&mut Scope::default(), e, Clause::Plain("VALUES"))?;
+                let wanted = (column.spec.ty, CastContext::Assignment);
+                let typed =
+                    self.expr_for(&mut Scope::default(), e, wanted, Clause::Plain("VALUES"))?;
                 self.assign(typed, column).map_err(|error| {
                     if error.fields().position.is_some() {
                         error
@@ -358,31 +379,20 @@ impl Analyzer<'_> {
         for ast::Assignment { target: names, value } in assignments {
             let (names, values) = match names {
                 ast::AssignmentTarget::Column(name) => {
-                    (std::slice::from_ref(name), vec![self.assigned_value(scope, value)?])
+                    let column =
+                        table.column_index(&name.value).and_then(|at| table.columns.get(at));
+                    let ty = column.map_or(SqlType::Unknown, |it| it.spec.ty);
+                    (std::slice::from_ref(name), vec![self.assigned_value(scope, value, ty)?])
                 }
                 ast::AssignmentTarget::Elements(name, subscripts) => {
-                    // Several assignments may change parts of one array.
-                    let at = target(table, name)?;
-                    let earlier =
-                        sets.extract_if(.., |it| it.0 == at && in_parts.contains(&at)).next();
-                    let is_own = |it: &&mut ScopeColumn| {
-                        it.origin.as_ref().is_some_and(|it| (it.0.id, it.1) == (table.id, at))
-                    };
-                    let column = scope
-                        .columns
-                        .iter_mut()
-                        .find(is_own)
-                        .ok_or_else(|| undefined_column(table, name))?;
-                    column.used = true;
-                    let array = Typed {
-                        expr: earlier.map_or(Raw::Column(column.id), |it| it.1),
-                        ..column.value()
-                    };
-                    in_parts.push(at);
-                    (
-                        std::slice::from_ref(name),
-                        vec![Some(self.assign_elements(scope, array, (subscripts, value))?)],
-                    )
+                    let array = value_so_far((table, name), scope, &mut sets, &mut in_parts)?;
+                    let new = self.assign_elements(scope, array, (subscripts, value))?;
+                    (std::slice::from_ref(name), vec![Some(new)])
+                }
+                ast::AssignmentTarget::Field(name, path) => {
+                    let row = value_so_far((table, name), scope, &mut sets, &mut in_parts)?;
+                    let new = self.assign_field(scope, row, (path, value))?;
+                    (std::slice::from_ref(name), vec![Some(new)])
                 }
                 ast::AssignmentTarget::Columns(names) => {
                     (names.as_slice(), self.assigned_row(scope, value, names.len())?)
@@ -412,11 +422,16 @@ impl Analyzer<'_> {
     }
 
     /// Analyzes the value of an assignment. Returns `None` for DEFAULT, which needs the column.
-    fn assigned_value(&mut self, scope: &mut Scope, e: &ast::Expr) -> Result<Option<Typed>> {
+    fn assigned_value(
+        &mut self,
+        scope: &mut Scope,
+        e: &ast::Expr,
+        ty: SqlType,
+    ) -> Result<Option<Typed>> {
         if matches!(e, ast::Expr::Default(_)) {
             return Ok(None);
         }
-        self.expr(scope, e, Clause::Plain("UPDATE")).map(Some)
+        self.expr_for(scope, e, (ty, CastContext::Assignment), Clause::Plain("UPDATE")).map(Some)
     }
 
     /// Like [`Self::assigned_value`], for the right side of `(a, b) = ...` with `width` columns.
@@ -431,7 +446,7 @@ impl Analyzer<'_> {
             ast::Expr::Row(items, _) => {
                 for item in items {
                     let is_star = matches!(item, ast::Expr::Field { field, .. } if field.value == ast::ALL_FIELDS);
-                    match self.assigned_value(scope, item)? {
+                    match self.assigned_value(scope, item, SqlType::Unknown)? {
                         Some(record) if is_star => {
                             values.extend(self.fields(record)?.into_iter().map(|(_, it)| Some(it)));
                         }
@@ -440,7 +455,7 @@ impl Analyzer<'_> {
                 }
             }
             // The parser does not keep the parentheses of `(a) = (1)`.
-            _ if width == 1 => values.push(self.assigned_value(scope, e)?),
+            _ if width == 1 => values.push(self.assigned_value(scope, e, SqlType::Unknown)?),
             ast::Expr::Subquery(query, _) => {
                 let row = self.row_subquery(scope, query, Clause::Plain("UPDATE"))?;
                 values.extend(self.fields(row)?.into_iter().map(|(_, it)| Some(it)));
@@ -476,6 +491,27 @@ impl Analyzer<'_> {
         let (exprs, columns) = self.returning(scope, list)?;
         Ok((Some(exprs), Some(columns)))
     }
+}
+
+/// Returns the value of a column of which an assignment changes a part. Several assignments may do
+/// so, and then it takes the result of the last one out of `sets`.
+fn value_so_far(
+    (table, name): (&TableDesc, &ast::Ident),
+    scope: &mut Scope,
+    sets: &mut Vec<(usize, Raw)>,
+    in_parts: &mut Vec<usize>,
+) -> Result<Typed> {
+    let at = target(table, name)?;
+    let earlier = sets.extract_if(.., |it| it.0 == at && in_parts.contains(&at)).next();
+    let is_own = |it: &&mut ScopeColumn| {
+        it.origin.as_ref().is_some_and(|it| (it.0.id, it.1) == (table.id, at))
+    };
+    let column =
+        scope.columns.iter_mut().find(is_own).ok_or_else(|| undefined_column(table, name))?;
+    column.used = true;
+    in_parts.push(at);
+    let expr = earlier.map_or(Raw::Column(column.id), |it| without_check(it.1));
+    Ok(Typed { expr, ..column.value() })
 }
 
 fn is_generated_always(column: &ColumnDesc) -> bool {

@@ -4,7 +4,7 @@
 use crdb_sql_expr::func::agg::AggKind;
 use crdb_sql_expr::{AggCall, Expr, KeyOrder, SortKey};
 use crdb_value::stack::maybe_grow;
-use crdb_value::{Datum, Result, SqlError, SqlType};
+use crdb_value::{Datum, Result, SqlError};
 
 use super::cost::{BUFFER, ROW};
 use super::operators::keys_below;
@@ -151,7 +151,7 @@ impl Optimizer<'_> {
         let is_extreme = |agg: &AggCall| {
             agg.kind.is_extreme()
                 && agg.filter.is_none()
-                && agg.arg_type != SqlType::Record
+                && !agg.arg_type.is_row()
                 && !agg.args.iter().any(|e| e.is_volatile() || !input.is_read_by(e))
         };
         // Several reads see the same rows only if nothing is volatile.

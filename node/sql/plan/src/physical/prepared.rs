@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use crdb_settings::Dialect;
 use crdb_sql_catalog::{CatalogData, DescState, PlanNeeds, SearchPath, TableUse};
 use crdb_sqlfront::Parsed;
-use crdb_value::{DateOrder, SqlType};
+use crdb_value::{DateOrder, SqlType, TypeSpec};
 use parking_lot::Mutex;
 
 use super::StatementPlan;
@@ -22,6 +22,8 @@ pub struct Column {
     pub ty: SqlType,
     /// Type modifier, -1 for none.
     pub typmod: i32,
+    /// See [`TypeSpec::domain`]. Clients are told the base type.
+    pub domain: u32,
     /// The OID of the table that the column comes from, or 0.
     pub table_oid: u32,
     /// The column's number in that table, or 0.
@@ -33,8 +35,25 @@ pub struct Column {
 impl Column {
     /// Creates a column that does not come from a table.
     pub fn new(name: impl Into<String>, ty: SqlType) -> Self {
-        let collation = Derivation::Default;
-        Self { name: name.into(), ty, typmod: -1, table_oid: 0, attribute: 0, collation }
+        Self::of(name, TypeSpec::plain(ty))
+    }
+
+    /// Like [`Self::new`], with a modifier and a domain.
+    pub fn of(name: impl Into<String>, TypeSpec { ty, typmod, domain }: TypeSpec) -> Self {
+        Self {
+            name: name.into(),
+            ty,
+            typmod,
+            domain,
+            table_oid: 0,
+            attribute: 0,
+            collation: Derivation::Default,
+        }
+    }
+
+    /// Returns the type with its modifier and its domain.
+    pub fn spec(&self) -> TypeSpec {
+        TypeSpec { ty: self.ty, typmod: self.typmod, domain: self.domain }
     }
 }
 

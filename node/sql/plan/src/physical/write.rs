@@ -172,6 +172,8 @@ pub struct TableRules {
     pub checks: Vec<(String, Expr)>,
     /// The constraint of a partition.
     pub partition_constraint: Option<Arc<PartitionConstraint>>,
+    /// The checks of the domains of the columns that referential actions can set, by position.
+    pub key_domains: Vec<(usize, Expr)>,
     /// The generated columns, each with its position.
     pub generated: Vec<(usize, Expr)>,
     /// The defaults of the new columns that the existing rows are still getting, by position.

@@ -216,7 +216,7 @@ fn as_list(condition: &Expr) -> Option<Expr> {
         return None;
     };
     let Expr::Array { elem, items } = &**array else { return None };
-    let is_scalar = !matches!(elem, SqlType::Record | SqlType::Array(_));
+    let is_scalar = !matches!(elem, SqlType::Record | SqlType::Composite(_) | SqlType::Array(_));
     (is_scalar && !items.is_empty() && !items.iter().any(may_fail)).then(|| Expr::InList {
         expr: left.clone(),
         list: items.clone(),

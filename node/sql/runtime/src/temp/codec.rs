@@ -39,6 +39,7 @@ impl Codec {
                 }
                 Datum::Record(record) => {
                     out.push(RECORD);
+                    put_varint(out, record.composite.into());
                     put_varint(out, intern(&mut self.fields, &record.fields));
                     self.put_values(out, &record.values);
                 }
@@ -58,8 +59,9 @@ impl Codec {
                 }
                 Some((&RECORD, rest)) => {
                     *input = rest;
+                    let composite = u32::try_from(take_varint(input)?).map_err(|_| corrupt())?;
                     let fields = Arc::clone(interned(&self.fields, input)?);
-                    Datum::Record(Arc::new(Record { fields, values: self.take_values(input)? }))
+                    Record { composite, fields, values: self.take_values(input)? }.into()
                 }
                 _ => take_datum(input)?,
             });

@@ -171,7 +171,10 @@ impl ArrayValue {
 }
 
 /// Converts each item to an element. Fails as soon as the elements are too large together.
-fn converted<T>(items: &[T], mut f: impl FnMut(&T) -> Result<Datum>) -> Result<Vec<Datum>> {
+pub(super) fn converted<T>(
+    items: &[T],
+    mut f: impl FnMut(&T) -> Result<Datum>,
+) -> Result<Vec<Datum>> {
     let (mut elements, mut bytes) = (Vec::with_capacity(items.len()), 0);
     for item in items {
         let element = f(item)?;

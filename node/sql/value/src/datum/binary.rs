@@ -174,6 +174,7 @@ impl Datum {
             SqlType::Record => {
                 return Err(SqlError::unsupported("input of anonymous composite types"));
             }
+            SqlType::Composite(_) => super::Record::decode_binary(ty, bytes, settings)?.into(),
             SqlType::Int2Vector | SqlType::OidVector => {
                 // A vector's subscripts start at 0, but it is held like an array.
                 let settings = settings.under(Semantics::Cockroach);
@@ -264,13 +265,13 @@ fn decode_timestamp(ty: SqlType, bytes: &[u8], settings: &FormatSettings) -> Res
     }
 }
 
-fn take<'a>(bytes: &mut &'a [u8], n: usize) -> Option<&'a [u8]> {
+pub(super) fn take<'a>(bytes: &mut &'a [u8], n: usize) -> Option<&'a [u8]> {
     let (head, tail) = bytes.split_at_checked(n)?;
     *bytes = tail;
     Some(head)
 }
 
-fn take_i32(bytes: &mut &[u8]) -> Option<i32> {
+pub(super) fn take_i32(bytes: &mut &[u8]) -> Option<i32> {
     take(bytes, 4).and_then(fixed).map(i32::from_be_bytes)
 }
 
@@ -305,12 +306,18 @@ fn decode_array(
     for _ in 0..ArrayValue::size_of(&dimensions)? {
         let size = take_i32(&mut rest).ok_or_else(bad)?;
         items.push(match usize::try_from(size) {
-            Err(_) => Datum::Null,
-            Ok(size) => {
-                Datum::decode_binary(elem, take(&mut rest, size).ok_or_else(bad)?, settings)?
-            }
+            Err(_) => None,
+            Ok(size) => Some(take(&mut rest, size).ok_or_else(bad)?),
         });
     }
+    let decode = |item: &Option<&[u8]>| {
+        item.map_or(Ok(Datum::Null), |it| Datum::decode_binary(elem, it, settings))
+    };
+    // The padding of its fields can make a row far larger than its bytes.
+    let items = match elem.is_row() {
+        true => super::array::converted(&items, decode)?,
+        false => items.iter().map(decode).collect::<Result<_>>()?,
+    };
     if rest.is_empty() {
         Ok(ArrayValue::shaped(elem, items, &dimensions)?.into())
     } else {

@@ -96,17 +96,20 @@ pub enum Datum {
     Enum(u32, Arc<[u8]>),
     /// An array.
     Array(Arc<ArrayValue>),
-    /// `record`.
+    /// `record`, and every composite type.
     Record(Arc<Record>),
 }
 
 /// The names and types of the fields of a record.
 pub type Fields = Arc<[(String, TypeSpec)]>;
 
-/// A value of type `record`. It carries its field names and types, because the type does not.
+/// A value of type `record` or of a composite type.
 #[derive(Clone, Debug)]
 pub struct Record {
-    /// The fields, shared by all records from one expression.
+    /// The OID of its composite type, or 0.
+    pub composite: u32,
+    /// The fields, shared by all records from one expression. A stored value has none, so read them
+    /// with [`Self::fields_in`].
     pub fields: Fields,
     /// One value for each field.
     pub values: Vec<Datum>,

@@ -141,6 +141,7 @@ impl Datum {
             | SqlType::Regnamespace => Self::Oid(parse_oid(ty, text, settings)?),
             SqlType::Enum(ty) => Self::Enum(ty.oid(), ty.key(text, settings.enums.as_deref())?),
             SqlType::Void => Self::Null,
+            SqlType::Composite(_) => super::Record::decode_text(ty, text, settings)?.into(),
             SqlType::Record => {
                 return Err(SqlError::unsupported("input of anonymous composite types"));
             }

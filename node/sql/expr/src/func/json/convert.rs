@@ -50,7 +50,8 @@ pub fn to_jsonb(format: &FormatSettings, value: &Datum, ty: S) -> Result<Json> {
                 .checked()
         }
         Datum::Record(record) => {
-            let pairs = record.fields.iter().zip(&record.values);
+            let fields = record.fields_in(format);
+            let pairs = fields.iter().zip(&record.values);
             let pairs =
                 pairs.map(|((name, spec), it)| Ok((name.clone(), to_jsonb(format, it, spec.ty)?)));
             Json::Object(pairs.collect::<Result<_>>()?).checked()
@@ -78,7 +79,8 @@ pub(crate) fn to_json_text(
             format!("[{}]", items.join(separator))
         }
         Datum::Record(record) => {
-            let members = record.fields.iter().zip(&record.values).map(|((name, spec), it)| {
+            let fields = record.fields_in(format);
+            let members = fields.iter().zip(&record.values).map(|((name, spec), it)| {
                 format!("{}:{}", json::quoted(name), to_json_text(format, it, spec.ty, ","))
             });
             format!("{{{}}}", Vec::from_iter(members).join(separator))

@@ -1,11 +1,14 @@
-//! The functions that convert JSON objects to records, whose fields the query defines.
+//! The functions that convert JSON objects to records, whose fields the query or a composite type
+//! defines.
 
 use std::cell::Cell;
 use std::sync::Arc;
 
 use crdb_value::cast::cast_to_spec;
 use crdb_value::json::raw::{Parts, split, unquoted};
-use crdb_value::{ArrayValue, Datum, Record, Result, SqlError, SqlState, SqlType as S, TypeSpec};
+use crdb_value::{
+    ArrayValue, Datum, Fields, Record, Result, SqlError, SqlState, SqlType as S, TypeSpec,
+};
 
 use super::text::{elements, members};
 use crate::EvalCtx;
@@ -15,10 +18,7 @@ use crate::func::builtin::{Arg, Builtin, Function, rows};
 
 /// Returns a record with the fields of the call's result.
 pub(super) fn record(ctx: &EvalCtx<'_>, values: Vec<Datum>) -> Datum {
-    Datum::Record(Arc::new(Record {
-        fields: ctx.binding.fields.clone().unwrap_or_default(),
-        values,
-    }))
+    Record { composite: 0, fields: ctx.binding.fields.clone().unwrap_or_default(), values }.into()
 }
 
 fn malformed(message: &str) -> SqlError {
@@ -39,6 +39,10 @@ fn value(ctx: &EvalCtx<'_>, bytes: &Cell<usize>, json: &str, spec: TypeSpec) -> 
         S::Json | S::Jsonb => json.to_owned(),
         S::Array(elem) if !json.starts_with('"') => {
             return array(ctx, bytes, json, spec.element().unwrap_or(TypeSpec::plain(*elem)));
+        }
+        S::Composite(_) if !json.starts_with('"') => {
+            let fields = ctx.env.format.composite_fields(spec.ty)?;
+            return populate(ctx, bytes, json, (spec.ty, &fields, &Datum::Null));
         }
         _ => unquoted(json)?,
     };
@@ -64,34 +68,65 @@ fn array(ctx: &EvalCtx<'_>, bytes: &Cell<usize>, json: &str, element: TypeSpec) 
     })
 }
 
-fn populate(ctx: &EvalCtx<'_>, bytes: &Cell<usize>, object: &str) -> Result<Datum> {
-    let members = members(object)?;
-    let field =
-        |(name, spec): &(String, TypeSpec)| match members.iter().rfind(|(key, _)| key == name) {
-            Some((_, json)) => value(ctx, bytes, json, *spec),
-            None => counted(ctx, bytes, Datum::Null),
-        };
-    let fields = ctx.binding.fields.as_deref().unwrap_or_default();
-    Ok(record(ctx, fields.iter().map(field).collect::<Result<_>>()?))
+/// Converts an object to a row with a type and fields. The members that the object lacks come from
+/// the row `base`.
+fn populate(
+    ctx: &EvalCtx<'_>,
+    bytes: &Cell<usize>,
+    object: &str,
+    (ty, fields, base): (S, &Fields, &Datum),
+) -> Result<Datum> {
+    let (members, mut values) = (members(object)?, Vec::with_capacity(fields.len()));
+    for (at, (name, spec)) in fields.iter().enumerate() {
+        let old = if let Datum::Record(base) = base { base.values.get(at) } else { None };
+        let json = members.iter().rfind(|(key, _)| key == name).map(|(_, json)| json);
+        values.push(match (json, old) {
+            (Some(json), Some(old @ Datum::Record(record))) if json.starts_with('{') => {
+                populate(ctx, bytes, json, (spec.ty, &record.fields_in(&ctx.env.format), old))?
+            }
+            (Some(json), _) => value(ctx, bytes, json, *spec)?,
+            (None, old) => counted(ctx, bytes, old.cloned().unwrap_or_default())?,
+        });
+    }
+    let composite = if let S::Composite(ty) = ty { ty.oid() } else { 0 };
+    Ok(Record { composite, fields: Arc::clone(fields), values }.into())
 }
 
-fn source(ctx: &EvalCtx<'_>, args: &[Datum]) -> String {
-    args.first().map(|it| it.to_text(S::Json, &ctx.format())).unwrap_or_default()
+/// Converts an object to the result of a call, whose first of two arguments is the base row.
+fn result_row(
+    ctx: &EvalCtx<'_>,
+    bytes: &Cell<usize>,
+    args: &[Datum],
+    object: &str,
+) -> Result<Datum> {
+    let base = if let [base, _] = args { base } else { &Datum::Null };
+    let fields = ctx.binding.fields.clone().unwrap_or_default();
+    populate(ctx, bytes, object, (ctx.binding.result, &fields, base))
+}
+
+fn source(ctx: &EvalCtx<'_>, args: &[Datum]) -> Option<String> {
+    args.last().filter(|it| !it.is_null()).map(|it| it.to_text(S::Json, &ctx.format()))
 }
 
 fn to_record(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    populate(ctx, &Cell::new(0), &source(ctx, args))
+    match source(ctx, args) {
+        Some(object) => result_row(ctx, &Cell::new(0), args, &object),
+        None => Ok(args.first().cloned().unwrap_or_default()),
+    }
 }
 
 fn to_records(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let bytes = Cell::new(0);
-    rows(
-        elements(&source(ctx, args))?
-            .into_iter()
-            .map(|it| populate(ctx, &bytes, it))
-            .collect::<Result<Vec<_>>>()?,
-    )
+    let (bytes, Some(array)) = (Cell::new(0), source(ctx, args)) else { return Ok(Datum::Null) };
+    let all = elements(&array)?.into_iter().map(|it| result_row(ctx, &bytes, args, it));
+    rows(all.collect::<Result<Vec<_>>>()?)
 }
+
+/// `json_populate_record` and `jsonb_populate_record`. The analyzer resolves their calls.
+pub static POPULATE_RECORD: Builtin = converter("populate_record", &[], to_record).non_strict();
+
+/// Like [`POPULATE_RECORD`], for an array of objects. It returns the rows as an array.
+pub static POPULATE_RECORDS: Builtin =
+    converter("populate_recordset", &[], to_records).non_strict();
 
 const fn converter(name: &'static str, args: &'static [Arg], f: Function) -> Builtin {
     Builtin::added(name, args, S::Record, f).typed().by_semantics().stable()

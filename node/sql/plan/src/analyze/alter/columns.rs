@@ -116,7 +116,15 @@ impl Drafter<'_> {
             None if column.generated.is_none() => {}
             Some(default) if default.calls.is_empty() && !default.value.is_volatile() => {
                 let ctx = EvalCtx::new(self.info.env);
-                let value = default.value.eval(&ctx, &[])?;
+                let violations = [SqlState::NOT_NULL_VIOLATION, SqlState::CHECK_VIOLATION];
+                let value = match default.value.eval(&ctx, &[]) {
+                    // A domain rejects the value only if there is a row to get it.
+                    Err(error) if violations.contains(&error.code) => {
+                        self.draft.work.filled_columns.push(column.id);
+                        return Ok(());
+                    }
+                    value => value?,
+                };
                 if !is_released_value(&value) {
                     analyzer.is_new_definition = true;
                     analyzer.gate("an array with other bounds or dimensions")?;
@@ -219,8 +227,10 @@ impl Drafter<'_> {
             ColumnDesc { generated: Some(_), .. } => ("a generated", "EXPRESSION"),
             _ => {
                 let (info, catalog, database) = (self.info, self.catalog, self.table.database);
-                let default =
-                    default.filter(|e| !matches!(e, ast::Expr::Literal(ast::Literal::Null, _)));
+                // DEFAULT NULL overrides the default of a domain.
+                let is_null =
+                    |e: &ast::Expr| matches!(e, ast::Expr::Literal(ast::Literal::Null, _));
+                let default = default.filter(|e| !is_null(e) || column.spec.domain != 0);
                 return set_default(info, catalog, database, self.column_mut(at)?, default);
             }
         };

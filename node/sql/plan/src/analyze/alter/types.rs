@@ -39,7 +39,8 @@ fn widens(from: TypeSpec, to: TypeSpec) -> bool {
         _ => to.fraction().is_some_and(|digits| from.fraction().unwrap_or(6) <= digits),
     };
     let keeps_fields = interval_fields(to).is_none_or(|it| Some(it) == interval_fields(from));
-    from.ty == to.ty && (to.typmod < 0 || from == to || has_more_digits && keeps_fields)
+    from.ty == to.ty
+        && (to.typmod < 0 || from.base() == to.base() || has_more_digits && keeps_fields)
 }
 
 /// Returns the fields to which an interval type is restricted, such as ` day to second`.
@@ -94,7 +95,7 @@ impl Drafter<'_> {
         self.convert_default(at, &old, ty)?;
         let is_generated = self.column(at)?.generated.is_some();
         let is_computed = &mut |e: &Raw| !matches!(e, Raw::Cast { .. }) && *e != Raw::Column(at);
-        if is_generated && value.any(is_computed) {
+        if is_generated && using.is_some() && value.any(is_computed) {
             let message = "cannot specify USING when altering type of generated column";
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         }
@@ -140,7 +141,7 @@ impl Drafter<'_> {
     /// Adds a column that only the job uses, and returns its id.
     fn push_temporary_column(&mut self, spec: TypeSpec) -> Result<u32> {
         let id = self.draft.target.next_column_id();
-        let at = self.push_column(ColumnDesc::new(id, dropped_name(id), spec));
+        let at = self.push_column(ColumnDesc::new(id, dropped_name(id), spec.base()));
         self.hide_column(at, false).map(|()| id)
     }
 
@@ -179,7 +180,7 @@ impl Drafter<'_> {
     fn convert_default(&mut self, at: usize, old: &ColumnDesc, ty: &ast::TypeName) -> Result<()> {
         let column = self.column(at)?;
         if column.identity.is_some() {
-            if !column.spec.ty.is_int() {
+            if !column.spec.ty.is_int() || column.spec.domain != 0 {
                 return Err(identity_type_error());
             }
             let options = ast::SequenceOptions { ty: Some(ty.clone()), ..Default::default() };
