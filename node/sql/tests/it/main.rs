@@ -70,6 +70,7 @@ mod temporary_tables;
 mod transactions;
 mod truncate_locks;
 mod usage_counters;
+mod user_types;
 mod variable_scope;
 mod version_gate;
 mod views_and_enums;

@@ -82,6 +82,8 @@ const CONDITIONALS: Section = Section {
         ("crdb_internal.execute", "text, any, ...", "jsonb"),
         ("enum_first enum_last", "enum", "the same"),
         ("enum_range", "enum [, enum]", "an array of it"),
+        ("json_populate_record jsonb_populate_record", "row, json or jsonb", "the same row type"),
+        ("json_populate_recordset jsonb_populate_recordset", "row, json or jsonb", "a set of it"),
         ("current_time current_timestamp localtime localtimestamp", "0 to 6", "that precision"),
     ],
 };

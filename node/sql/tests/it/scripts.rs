@@ -26,9 +26,11 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "column_modifiers",
     "column_privileges",
     "comments",
+    "composite_types",
     "conflicts",
     "dialect",
     "dialect_results",
+    "domains",
     "dump",
     "evaluation_counts",
     "extensions",
@@ -139,6 +141,7 @@ scripts! {
     comments dump extensions catalogs_15
     dialect_results postgres_expressions postgres_order postgres_types stored_dialects
     schemas table_sources temporary_tables partitioned_tables
+    domains composite_types
     enums views view_dependencies view_privileges materialized_views
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones

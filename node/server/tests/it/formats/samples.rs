@@ -17,7 +17,7 @@ use crdb_sql::catalog::collation::Locale;
 use crdb_sql::catalog::encoding::{encode_datum, encode_key_datum, is_key_type};
 use crdb_sql::catalog::regions::{Region, RegionState, Regions, SuperRegion};
 use crdb_sql::catalog::{DatabaseDesc, DescState};
-use crdb_sql::{Datum, FormatSettings, Semantics, SqlType};
+use crdb_sql::{Datum, FormatSettings, Record, Semantics, SqlType};
 use crdb_storage::{Family, Op, WriteBatch, lock, mvcc};
 
 use super::rules::Form;
@@ -206,6 +206,9 @@ fn values() -> Vec<Form> {
             forms.push(Form::bytes(format!("key of {}", ty.pg_name()), key));
         }
     }
+    let values = vec![Datum::Int(1), Datum::Null, Datum::text("a")];
+    let row = Record { composite: 20_000, fields: Default::default(), values };
+    forms.push(Form::bytes("value of a composite type", encode_datum(&row.into())));
     forms.into_iter().map(|it| Form { comment: "Version::V0_2".to_owned(), ..it }).collect()
 }
 

@@ -411,3 +411,28 @@ fn a_partitioned_table_is_restored_with_its_partitions() {
     restore(&alone, spec(&name, tables("sad")));
     assert_eq!(sql(&alone, "INSERT INTO sad VALUES ('ok', 3); SELECT count(*) FROM sad"), ["2"]);
 }
+
+#[test]
+fn a_table_brings_the_types_that_its_domains_and_composite_types_consist_of() {
+    let script = "CREATE DATABASE d; SET database = d; CREATE TYPE mood AS ENUM ('sad', 'ok');\
+        CREATE DOMAIN pos AS INT CHECK (VALUE > 0); CREATE DOMAIN one AS pos DEFAULT 1;\
+        CREATE TYPE part AS (m mood, ms mood[], p pos); CREATE TYPE whole AS (parts part[]);\
+        CREATE TABLE t (k one PRIMARY KEY, w whole);\
+        INSERT INTO t VALUES (2, ROW(ARRAY[ROW('ok', '{sad}', 3)::part]));\
+        ALTER TABLE t ADD COLUMN later part DEFAULT '(sad,{ok},4)'";
+    let seed = crdb_testkit::seed();
+    let (name, target) = (backed_up(&cluster_with(seed, script)), cluster_with(seed, OTHER_IDS));
+    sql(&target, "CREATE DATABASE d");
+    restore(&target, spec(&name, tables("d.public.t")));
+    let read = "SET database = d; \
+        INSERT INTO t DEFAULT VALUES; SELECT k, to_jsonb((w).parts[1]), later FROM t ORDER BY k DESC LIMIT 1";
+    let expected = [r#"2 {"m": "ok", "ms": ["sad"], "p": 3} (sad,{ok},4)"#];
+    assert_eq!(sql(&target, read), expected);
+    assert_eq!(error_of(&target, "INSERT INTO d.t (k) VALUES (0)").code, SqlState::CHECK_VIOLATION);
+    // The second restore finds its types there, unless they have changed.
+    sql(&target, "SET database = d; DROP TABLE t");
+    restore(&target, spec(&name, tables("d.public.t")));
+    sql(&target, "SET database = d; DROP TABLE t; ALTER DOMAIN pos DROP CONSTRAINT pos_check");
+    let error = start(&target, spec(&name, tables("d.public.t"))).unwrap_err();
+    assert_eq!(error.code, SqlState::DUPLICATE_OBJECT);
+}
