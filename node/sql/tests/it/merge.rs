@@ -95,6 +95,18 @@ fn a_merge_of_more_rows_than_fit_in_memory_spills() {
     assert_eq!(code(&mut session, sql), "ok");
     let totals = "SELECT count(*), count(DISTINCT u), max(u), sum(length(pad)) FROM t";
     assert_eq!(must(&mut session, totals), ["6000 6000 6000 3000000"]);
+    let from_wide_rows = "MERGE INTO t
+        USING (SELECT k, repeat('z', 500) || k AS p FROM generate_series(1, 9000) k) s ON id = k
+        WHEN MATCHED THEN UPDATE SET pad = p";
+    assert_eq!(code(&mut session, from_wide_rows), "ok");
+    must(&mut session, "CREATE TABLE small (id INT PRIMARY KEY, pad TEXT)");
+    for unmatched in ["", "WHEN NOT MATCHED THEN INSERT VALUES (t.id, t.pad)"] {
+        let sql = format!(
+            "MERGE INTO small USING t ON small.id = t.u + 0
+             WHEN MATCHED THEN UPDATE SET pad = t.pad {unmatched}"
+        );
+        assert_eq!(code(&mut session, &sql), "ok");
+    }
     let repeated = "MERGE INTO t USING generate_series(1, 9001) k ON id = k % 9000
         WHEN MATCHED THEN UPDATE SET pad = pad || 'z'";
     assert_eq!(code(&mut session, repeated), "21000");

@@ -104,7 +104,11 @@ impl Analyzer<'_> {
         let TargetRows { scan, others, filter, keys, limit, .. } = rows;
         let columns = scan.columns().collect();
         let has_limit = matches!(limit, Op::Limit { limit: Some(_), .. });
-        let lock = Op::Lock(Locking { scans: vec![Expr::Column(scan.first)], has_limit });
+        let lock = Op::Lock(Locking {
+            scans: vec![Expr::Column(scan.first)],
+            has_limit,
+            must_spill: false,
+        });
         let mut plan = self.secure_scan(scan, uses)?;
         if let Some(others) = others {
             plan = Join::new(JoinKind::Inner, plan, others, Vec::new()).into();

@@ -66,7 +66,8 @@ impl Analyzer<'_> {
             }
         }
         marked.error.map_or(Ok(()), Err)?;
-        let locking = Locking { scans: marked.scans, has_limit: query.limit.is_some() };
+        let locking =
+            Locking { scans: marked.scans, has_limit: query.limit.is_some(), must_spill: false };
         plan.update(|plan| plan.then(Op::Lock(locking)));
         Ok(marked.unchecked)
     }
@@ -107,7 +108,9 @@ impl Analyzer<'_> {
                 let outer = marked.scans.len();
                 let found = self.mark(input, target, lock, marked);
                 let (scans, has_limit) = (marked.scans.split_off(outer), limit.is_some());
-                input.update(|input| input.then(Op::Lock(Locking { scans, has_limit })));
+                input.update(|input| {
+                    input.then(Op::Lock(Locking { scans, has_limit, must_spill: false }))
+                });
                 found
             }
             Node::Unary(_, input) => self.mark(input, target, lock, marked),

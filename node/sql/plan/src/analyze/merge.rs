@@ -164,7 +164,7 @@ impl Analyzer<'_> {
                 node = node.then(Op::Filter(vec![has_action]));
             }
             let scans = vec![Expr::Column(first)];
-            node = node.then(Op::Lock(Locking { scans, has_limit: false }));
+            node = node.then(Op::Lock(Locking { scans, has_limit: false, must_spill: true }));
             read.retain(|id| !target_columns.contains(id));
             layout.extend(target_columns);
         }

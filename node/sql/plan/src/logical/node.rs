@@ -95,6 +95,8 @@ pub(crate) struct Locking {
     /// The first column of each of the scans.
     pub(crate) scans: Vec<Expr>,
     pub(crate) has_limit: bool,
+    /// Whether the joins must be able to spill, even if that defers a lock.
+    pub(crate) must_spill: bool,
 }
 
 /// The rows of a table that satisfy some conditions.

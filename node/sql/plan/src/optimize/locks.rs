@@ -31,6 +31,8 @@ enum Dropped {
 /// The search for the scans that would lock rows outside the result.
 struct ExcessLocks {
     has_limit: bool,
+    /// See [`Locking::must_spill`].
+    must_spill: bool,
     /// The ids of their tables.
     tables: BTreeSet<u64>,
 }
@@ -80,7 +82,10 @@ impl ExcessLocks {
         let is_exact = dropped == Dropped::None && has_only_keys;
         let keeps_left = join.kind.keeps_left() && join.kind != JoinKind::Anti;
         let of_left = if keeps_left { dropped } else { dropped.max(Dropped::Some) };
-        let is_keyed = !join.kind.keeps_left() && is_narrowed(&join.left, |(left, _)| left);
+        // To narrow its left side, it keeps the whole right side in memory.
+        let is_keyed = !self.must_spill
+            && !join.kind.keeps_left()
+            && is_narrowed(&join.left, |(left, _)| left);
         self.visit(&join.left, of_left, is_exact && is_keyed);
         let is_keyed = match &join.strategy {
             JoinStrategy::Lookup { keys, .. } => keys.len() == join.keys.len(),
@@ -147,7 +152,8 @@ impl Optimizer<'_> {
         let mut excess = None;
         if self.may_explore() {
             let planned = self.plan(input, goal)?;
-            let mut found = ExcessLocks { has_limit: locking.has_limit, tables: BTreeSet::new() };
+            let Locking { has_limit, must_spill, .. } = *locking;
+            let mut found = ExcessLocks { has_limit, must_spill, tables: BTreeSet::new() };
             found.visit(&planned.plan, Dropped::None, false);
             if found.tables.is_empty() {
                 return Ok(planned);
