@@ -48,8 +48,9 @@ impl RetryState {
         self.count < session.info.node.limits.optimistic_tries
     }
 
-    /// Whether the next attempt of an autocommit statement locks what it reads. This helps only a
-    /// serializable write, whose commit must validate its reads.
+    /// Whether the next attempt of an autocommit statement locks what it reads. This helps a
+    /// serializable write, whose commit must validate its reads, and a MERGE, which may read a row
+    /// before it locks it.
     pub(super) fn locks_reads(
         &self,
         session: &Session,
@@ -57,7 +58,8 @@ impl RetryState {
         plan: &StatementPlan,
     ) -> bool {
         !self.is_optimistic(session)
-            && isolation == Isolation::Serializable
+            && (isolation == Isolation::Serializable
+                || matches!(plan.main(), StatementPlan::Merge(_)))
             && plan.writes().next().is_some()
     }
 
