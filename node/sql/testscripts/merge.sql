@@ -223,6 +223,49 @@ MERGE INTO child USING (VALUES (1)) x (k) ON id = k WHEN MATCHED THEN UPDATE SET
 
 MERGE INTO child USING (VALUES (9)) x (k) ON id = k WHEN NOT MATCHED THEN INSERT VALUES (k, 99)
 
+-- Domains and composite types.
+
+CREATE DOMAIN positive AS INT NOT NULL CHECK (VALUE > 0)
+
+CREATE TYPE pair AS (a INT, b DATE)
+
+CREATE TABLE typed (id INT PRIMARY KEY, n positive, p pair)
+
+MERGE INTO typed USING (VALUES (1)) x (k) ON id = k WHEN NOT MATCHED THEN INSERT VALUES (k)
+
+MERGE INTO typed USING (VALUES (1)) x (k) ON id = k
+WHEN NOT MATCHED THEN INSERT VALUES (k, k, (k, '2020-01-02'))
+
+MERGE INTO typed USING (VALUES (1)) x (k) ON id = k WHEN MATCHED THEN UPDATE SET n = n - k
+
+MERGE INTO typed USING (VALUES (1)) x (k) ON id = k
+WHEN MATCHED THEN UPDATE SET p.a = n + k
+WHEN NOT MATCHED THEN INSERT DEFAULT VALUES
+
+SELECT id, n, p::text FROM typed
+
+-- A partition is a target within its bound. Unlike in PostgreSQL, its table is only a source.
+
+CREATE TABLE whole (id INT PRIMARY KEY, v INT) PARTITION BY RANGE (id)
+
+CREATE TABLE low PARTITION OF whole FOR VALUES FROM (0) TO (10)
+
+CREATE TABLE high PARTITION OF whole DEFAULT
+
+INSERT INTO whole VALUES (1, 1), (11, 2), (12, 3)
+
+MERGE INTO low USING whole w ON low.id = w.id - 10
+WHEN MATCHED THEN UPDATE SET v = w.v
+WHEN NOT MATCHED AND id > 10 THEN INSERT VALUES (id - 10, v)
+
+MERGE INTO low USING (VALUES (1)) x (k) ON id = k WHEN MATCHED THEN UPDATE SET id = 20
+
+MERGE INTO high USING (VALUES (5)) x (k) ON id = k WHEN NOT MATCHED THEN INSERT VALUES (k)
+
+SELECT * FROM whole ORDER BY id
+
+MERGE INTO whole USING (VALUES (1)) x (k) ON id = k WHEN MATCHED THEN DELETE
+
 -- Each clause needs its privileges, whether or not a row takes it.
 
 CREATE ROLE merger

@@ -13,7 +13,8 @@ use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::acl::{DELETE, INSERT, SELECT, UPDATE};
 use crdb_sql_expr::Expr;
 use crdb_sqlfront::ast;
-use crdb_value::{Datum, Result, SqlError, SqlState};
+use crdb_value::cast::CastContext;
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::join::check_aliases;
@@ -121,7 +122,12 @@ impl Analyzer<'_> {
             let message = format!("cannot execute MERGE on relation \"{}\"", name.last().value);
             SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
         })?;
-        Ok((Arc::clone(table.require(&mut self.needs, self.run_as, 0)), place))
+        let table = table.require(&mut self.needs, self.run_as, 0);
+        if table.is_partitioned_table() {
+            return Err(SqlError::unsupported("MERGE into a partitioned table")
+                .with_hint("Merge into its partitions, or use INSERT ... ON CONFLICT."));
+        }
+        Ok((Arc::clone(table), place))
     }
 
     fn merge_plan(&mut self, merge: &ast::Merge) -> Result<MergePlan> {
@@ -245,7 +251,10 @@ impl Analyzer<'_> {
                 values.push(None);
                 continue;
             }
-            let value = self.expr(scope, e, Clause::Plain("VALUES"))?;
+            let column = targets.get(values.len()).and_then(|at| table.columns.get(*at));
+            let wanted =
+                (column.map_or(SqlType::Unknown, |it| it.spec.ty), CastContext::Assignment);
+            let value = self.expr_for(scope, e, wanted, Clause::Plain("VALUES"))?;
             if matches!(e, ast::Expr::Field { field, .. } if field.value == ast::ALL_FIELDS) {
                 values.extend(self.fields(value)?.into_iter().map(|(_, it)| Some((it, e.pos()))));
             } else {
