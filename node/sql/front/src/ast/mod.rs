@@ -24,6 +24,7 @@ mod constraint;
 mod cursor;
 mod display;
 mod display_call;
+mod display_merge;
 mod display_schema;
 mod display_statement;
 mod domain;
@@ -36,7 +37,6 @@ mod ids;
 mod inspect;
 mod list;
 mod lock;
-mod merge;
 mod name;
 mod partition;
 mod partitioned_table;
@@ -93,7 +93,6 @@ pub use grouping::{Grouping, GroupingItem};
 pub use ids::CancelIds;
 pub use inspect::{Inspect, InspectTarget};
 pub use lock::{LockTable, TableLockMode};
-pub use merge::{Merge, MergeAction, MergeClause, MergeInsert};
 pub use name::{ColumnRef, Ident, ObjectName, Pos};
 pub use partition::{Partition, PartitionBy, PartitionValue, PartitionValues, Repartition};
 pub use partitioned_table::{
@@ -106,9 +105,10 @@ pub use privilege::{
 };
 pub use query::{
     Assignment, AssignmentTarget, ConflictTarget, Cte, DataStatement, Delete, Distinct, Insert,
-    InsertSource, Join, JoinConstraint, JoinKind, LockStrength, LockWait, Locking, OnConflict,
-    OrderBy, Overriding, Query, QueryBody, Select, SelectItem, SetOp, Show, ShowSource, TableAlias,
-    TableExpr, TableFunction, TableRef, Update, Values, With,
+    InsertSource, Join, JoinConstraint, JoinKind, LockStrength, LockWait, Locking, Merge,
+    MergeAction, MergeClause, MergeInsert, OnConflict, OrderBy, Overriding, Query, QueryBody,
+    Select, SelectItem, SetOp, Show, ShowSource, TableAlias, TableExpr, TableFunction, TableRef,
+    Update, Values, With,
 };
 pub use regions::{
     AlterLocality, AlterRegions, DatabaseRegions, Locality, LocalityChange,

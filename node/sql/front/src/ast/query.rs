@@ -2,7 +2,7 @@
 
 use super::grouping::Grouping;
 use super::show::ShowStatement;
-use super::{Expr, FunctionCall, Ident, Merge, ObjectName, Pos, TypeName, WindowSpec};
+use super::{Expr, FunctionCall, Ident, ObjectName, Pos, TypeName, WindowSpec};
 
 /// A query with its outer clauses.
 #[derive(Clone, Debug)]
@@ -417,6 +417,56 @@ pub struct Update {
     pub returning: Vec<SelectItem>,
     /// `WITH ...`.
     pub with: Option<With>,
+}
+
+/// MERGE.
+#[derive(Clone, Debug)]
+pub struct Merge {
+    /// The target table, with its alias.
+    pub table: TableRef,
+    /// `USING`.
+    pub source: TableExpr,
+    /// `ON`.
+    pub condition: Expr,
+    /// The WHEN clauses. A row takes the first that applies to it.
+    pub clauses: Vec<MergeClause>,
+    /// `WITH ...`.
+    pub with: Option<With>,
+}
+
+/// `WHEN [NOT] MATCHED [AND condition] THEN action`.
+#[derive(Clone, Debug)]
+pub struct MergeClause {
+    /// Whether it is WHEN MATCHED.
+    pub is_matched: bool,
+    /// `AND`.
+    pub condition: Option<Expr>,
+    /// `THEN`.
+    pub action: MergeAction,
+}
+
+/// The action of a WHEN clause.
+#[derive(Clone, Debug)]
+pub enum MergeAction {
+    /// `INSERT`.
+    Insert(MergeInsert),
+    /// `UPDATE SET`.
+    Update(Vec<Assignment>),
+    /// `DELETE`.
+    Delete,
+    /// `DO NOTHING`.
+    Nothing,
+}
+
+/// The INSERT of a WHEN NOT MATCHED clause.
+#[derive(Clone, Debug)]
+pub struct MergeInsert {
+    /// The named columns; empty when none were named.
+    pub columns: Vec<Ident>,
+    /// `OVERRIDING SYSTEM VALUE` or `OVERRIDING USER VALUE`.
+    pub overriding: Option<Overriding>,
+    /// `VALUES`; empty for `DEFAULT VALUES`.
+    pub values: Vec<Expr>,
 }
 
 /// One assignment of SET.

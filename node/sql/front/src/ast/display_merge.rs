@@ -1,59 +1,9 @@
-//! MERGE.
+//! Formatting of MERGE as SQL.
 
 use std::fmt::{self, Display, Formatter, Write as _};
 
 use super::list::list;
-use super::{Assignment, Expr, Ident, Overriding, TableExpr, TableRef, With};
-
-/// MERGE.
-#[derive(Clone, Debug)]
-pub struct Merge {
-    /// The target table, with its alias.
-    pub table: TableRef,
-    /// `USING`.
-    pub source: TableExpr,
-    /// `ON`.
-    pub condition: Expr,
-    /// The WHEN clauses. A row takes the first that applies to it.
-    pub clauses: Vec<MergeClause>,
-    /// `WITH ...`.
-    pub with: Option<With>,
-}
-
-/// `WHEN [NOT] MATCHED [AND condition] THEN action`.
-#[derive(Clone, Debug)]
-pub struct MergeClause {
-    /// Whether it is WHEN MATCHED.
-    pub is_matched: bool,
-    /// `AND`.
-    pub condition: Option<Expr>,
-    /// `THEN`.
-    pub action: MergeAction,
-}
-
-/// The action of a WHEN clause.
-#[derive(Clone, Debug)]
-pub enum MergeAction {
-    /// `INSERT`.
-    Insert(MergeInsert),
-    /// `UPDATE SET`.
-    Update(Vec<Assignment>),
-    /// `DELETE`.
-    Delete,
-    /// `DO NOTHING`.
-    Nothing,
-}
-
-/// The INSERT of a WHEN NOT MATCHED clause.
-#[derive(Clone, Debug)]
-pub struct MergeInsert {
-    /// The named columns; empty when none were named.
-    pub columns: Vec<Ident>,
-    /// `OVERRIDING SYSTEM VALUE` or `OVERRIDING USER VALUE`.
-    pub overriding: Option<Overriding>,
-    /// `VALUES`; empty for `DEFAULT VALUES`.
-    pub values: Vec<Expr>,
-}
+use super::{Merge, MergeAction, MergeClause, MergeInsert, Overriding};
 
 impl Display for Merge {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
