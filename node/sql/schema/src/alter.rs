@@ -190,10 +190,14 @@ impl SchemaChanger {
                 }
                 for action in actions {
                     // DROP TYPE drops a column from each table that has it.
-                    if !statement.is_inherited && matches!(statement.access, Access::Owner) {
+                    let drops_type = matches!(statement.access, Access::DropOfType(_));
+                    if !statement.is_inherited && !drops_type {
                         check_own_action(edits.snapshot, table, action)?;
                     }
-                    check_key_kept(table, action)?;
+                    check_key_kept(table, action).map_err(|error| match drops_type {
+                        true => SqlError::unsupported("dropping the type of a partition key"),
+                        false => error,
+                    })?;
                 }
                 if let [action] = actions
                     && self.alter_constraint(statement.info, edits, table, action)?

@@ -91,6 +91,11 @@ impl Session {
     /// conflict.
     pub(super) async fn change_partitioned(&mut self, source: Source<'_>) -> Result<ExecResult> {
         self.info.node.require_version(Version::V0_2, FEATURE).await?;
+        if matches!(&source.parsed.statement, Statement::CreateIndex(it) if it.concurrently)
+            || matches!(&source.parsed.statement, Statement::DropIndex(it) if it.concurrently)
+        {
+            return Err(SqlError::unsupported("CONCURRENTLY on a partitioned table"));
+        }
         let (can_retry, mut retries) = (self.txn.is_none(), RetryState::default());
         loop {
             let outcome = self.attempt_partitioned(source).boxed().await;
