@@ -74,6 +74,8 @@ SELECT 9e131071 + 9e131071 > 0;
 
 SELECT round(9.9e131071, -131071) > 0;
 
+SELECT 10.0 ^ 131071 > 0;
+
 SELECT sum(n) > 0 FROM (VALUES (9e131071), (9e131071)) v (n);
 
 -- Results that overflow in PostgreSQL without an error.
@@ -142,6 +144,10 @@ CREATE TABLE modifiers AS SELECT nullif(1.0::numeric(3, 1), 2) AS a, nullif('a':
 
 SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 'modifiers'::regclass AND attnum > 0 AND attname <> 'rowid' ORDER BY attnum;
 
+SELECT (SELECT * FROM (SELECT ARRAY[1] AS a) s)[(SELECT 1 AS b)];
+
+SELECT * FROM (SELECT date '2020-01-01', 1, 2) a (t, n, i) JOIN (SELECT timestamp '2020-01-01', 1.0, 2::int8) b (t, n, i) USING (t, n, i);
+
 SELECT N'a ', N'a ' = 'a' AS is_padded;
 
 CREATE VIEW national AS SELECT N'abc' AS n;
@@ -181,6 +187,10 @@ SELECT s FROM (VALUES (2, '1'::json), (1, '2')) s (n, j) ORDER BY n;
 WITH RECURSIVE r (s) AS (SELECT 'a'::varchar(3) UNION ALL SELECT (s || 'b')::varchar(5) FROM r WHERE length(s) < 3) SELECT * FROM r;
 
 WITH RECURSIVE r (s, kept) AS (SELECT 'a'::varchar(3), 1::numeric(2, 1) UNION ALL SELECT (s || 'b')::varchar(3), kept FROM r WHERE length(s) < 3) SELECT * FROM r;
+
+WITH RECURSIVE r (s, a) AS (VALUES ('a'::varchar(3), ARRAY['b'::varchar(3)]) UNION ALL SELECT a[1], a[1:1] FROM r WHERE s = 'a') SELECT * FROM r;
+
+WITH RECURSIVE r (n) AS (VALUES (1::numeric(3, 1)) UNION ALL SELECT n + 1 FROM r WHERE n < 3) SELECT * FROM r;
 
 -- Foreign keys act on a key that only equals the old one.
 

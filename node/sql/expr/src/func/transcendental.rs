@@ -9,7 +9,7 @@ use std::f64::consts::{LN_10, LOG10_E};
 use bigdecimal::num_bigint::BigInt;
 use bigdecimal::{BigDecimal, One as _, Signed as _, ToPrimitive as _, Zero as _};
 use crdb_value::cast::int_to_float;
-use crdb_value::{Decimal, Result, Semantics, numeric_overflow, pow10};
+use crdb_value::{Decimal, Result, Semantics, SqlError, numeric_overflow, pow10};
 
 use super::math;
 
@@ -94,6 +94,10 @@ pub(super) fn power(x: &Decimal, y: &Decimal, semantics: Semantics) -> Result<De
     let scale = scale_for(weight);
     let result = match exact_power(&size, exponent, scale) {
         Some(exact) => Decimal::from(exact).round(scale),
+        // PostgreSQL computes such a power by squaring, which the series cannot replace.
+        None if is_small && (MAX_WEIGHT..MAX_EXACT_DIGITS).contains(&weight) => {
+            return Err(SqlError::unsupported("a power with so many digits"));
+        }
         None => exponential(weight, scale, |digits| {
             ln_at(&size, digits + truncate_to_i64(log10(exponent)).max(0)) * exponent
         })?,

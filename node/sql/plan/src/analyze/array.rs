@@ -44,14 +44,15 @@ impl Analyzer<'_> {
             items.into_iter().map(|i| self.coerce_implicit(i, elem)).collect::<Result<_>>()?;
         if let SqlType::Array(_) = elem {
             self.gate("an array of several dimensions")?;
-            return Ok(Typed::new(array_call(&STACK, items, elem), elem));
+            let spec = self.with_modifier_of(shared, elem);
+            return Ok(Typed::of(array_call(&STACK, items, elem), spec));
         }
         let array = elem.array_of().ok_or_else(|| {
             SqlError::unsupported(format!("an array of {elem}")).with_position(pos.0)
         })?;
         let spec = match shared.domain_oid() {
             Some(domain) => TypeSpec { ty: array, domain: domain + 1, ..shared },
-            None => TypeSpec::plain(array),
+            None => self.with_modifier_of(shared, array),
         };
         Ok(Typed::of(Raw::Array { elem, items }, spec))
     }
@@ -108,7 +109,9 @@ impl Analyzer<'_> {
         }
         let whole = self.expr(scope, e, clause)?;
         let (given, pos) = (whole.ty(), e.pos());
-        match (given.vector_as_array(), subscripts.as_slice()) {
+        // The result is named after the array, whatever subqueries its subscripts have.
+        let name = self.subquery_column.take();
+        let result = match (given.vector_as_array(), subscripts.as_slice()) {
             (SqlType::Name, [Subscript::Index(at)]) => {
                 let at = self.expr(scope, at, clause)?;
                 let args = vec![whole.expr, self.coerce_implicit(at, SqlType::Int8)?];
@@ -118,7 +121,11 @@ impl Analyzer<'_> {
                 self.json_subscripts(scope, whole, (&subscripts, pos), clause)
             }
             (ty @ SqlType::Array(_), _) => {
-                let spec = element_spec(self.snapshot, whole.spec);
+                let spec = match element_spec(self.snapshot, whole.spec) {
+                    plain if plain.domain == 0 => self.with_modifier_of(whole.spec, plain.ty),
+                    domain => domain,
+                };
+                let slice = self.with_modifier_of(whole.spec, ty);
                 if subscripts.len() > 1 {
                     self.gate("an array of several dimensions")?;
                 }
@@ -129,13 +136,15 @@ impl Analyzer<'_> {
                         Typed::of(Raw::Subscript(Box::new(array), Box::new(at)), spec)
                     }
                     Err(args) if is_slice(&subscripts) => {
-                        Typed::new(array_call(&SLICE, args, ty), ty)
+                        Typed::of(array_call(&SLICE, args, ty), slice)
                     }
                     Err(args) => Typed::of(array_call(&ELEMENT, args, ty), spec),
                 })
             }
             _ => Err(not_array_error(given, pos)),
-        }
+        };
+        self.subquery_column = name;
+        result
     }
 
     /// Analyzes the subscripts of an array of type `ty`: one operand for each, or two if any is a

@@ -78,6 +78,14 @@ impl<'a> Analyzer<'a> {
         shared.copied().unwrap_or_else(|| TypeSpec::plain(ty))
     }
 
+    /// Returns `ty` with the length or precision of `source`, if the dialect keeps it. Each of the
+    /// two is the same scalar type or its array.
+    pub(super) fn with_modifier_of(&self, source: TypeSpec, ty: SqlType) -> TypeSpec {
+        let is_kept =
+            self.has_postgres_overloads() && source.domain == 0 && ty.element() != SqlType::Record;
+        TypeSpec::new(ty, if is_kept { source.typmod } else { -1 })
+    }
+
     /// Returns the settings by which literals are read.
     pub(super) fn format(&self) -> Cow<'a, FormatSettings> {
         self.info.env.format.under(self.semantics())

@@ -261,8 +261,18 @@ impl Analyzer<'_> {
     /// Returns the value of a column of USING. If it can come from the right side, its type must
     /// hold the values of both.
     fn merged_value(&mut self, kind: JoinKind, left: Typed, right: Typed) -> Result<Typed> {
-        if !kind.keeps_right() {
+        if !kind.keeps_right() && (left.ty() == right.ty() || !self.has_postgres_overloads()) {
             return Ok(left);
+        }
+        if !kind.keeps_right() {
+            // PostgreSQL always takes the common type, in an inner join from a side that has it.
+            let ty = common_type("JOIN/USING", &[left.ty(), right.ty()], self.semantics())?;
+            let collation = left.collation;
+            let expr = match self.coerce_implicit(left, ty)? {
+                Raw::Cast { .. } if kind == JoinKind::Inner && right.ty() == ty => right.expr,
+                expr => expr,
+            };
+            return Ok(Typed { collation, ..Typed::new(expr, ty) });
         }
         let spec = match left.spec == right.spec {
             true => left.spec,

@@ -54,6 +54,7 @@ pub(super) fn is_named_by_subquery(e: &ast::Expr, dialect: Dialect) -> bool {
         ast::Expr::Subquery(..) => dialect.rules().has_postgres_grammar,
         ast::Expr::Cast { expr, .. }
         | ast::Expr::Collate { expr, .. }
+        | ast::Expr::Subscript { expr, .. }
         | ast::Expr::Case { otherwise: Some(expr), .. } => is_named_by_subquery(expr, dialect),
         _ => false,
     }

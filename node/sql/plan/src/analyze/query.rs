@@ -184,7 +184,9 @@ impl Analyzer<'_> {
             };
             let operands = Operands::of(rows.iter().filter_map(|r| r.get(i)));
             let collation = self.checked(operands.input(ty))?.of_output();
-            columns.push(Column { collation, ..Column::new(format!("column{}", i + 1), ty) });
+            let specs = Vec::from_iter(rows.iter().filter_map(|r| r.get(i)).map(|it| it.spec));
+            let spec = self.with_modifier_of(self.common_spec(ty, &specs), ty);
+            columns.push(Column { collation, ..Column::of(format!("column{}", i + 1), spec) });
         }
         let mut exprs = Vec::with_capacity(rows.len());
         for row in rows {
