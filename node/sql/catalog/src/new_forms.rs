@@ -7,7 +7,7 @@ use super::collation::is_language;
 use super::encoding::is_container_type;
 
 impl TableDesc {
-    /// Names a feature, column type or key type of the table that needs `Version::V0_2`, in the plural.
+    /// Names a feature or a type of the table that needs `Version::V0_2`, in the plural.
     pub fn types_new_in_0_2(&self) -> Option<&'static str> {
         let primary = self.primary.key.iter().filter_map(|it| self.columns.get(it.column));
         let parts = self.elements.indexes.iter().flat_map(|it| &it.key);

@@ -175,7 +175,7 @@ impl CatalogData {
         partitions.all(|it| it.implementation(oid).is_some())
     }
 
-    /// Returns the OID of the index or constraint that a partition's element `oid` is inherited from.
+    /// Returns the OID of the index or constraint that a partition's element `oid` inherits.
     pub fn inherited_from(&self, partition: &TableDesc, oid: u32) -> Option<u32> {
         let parent = self.partitioned_table_of(partition)?;
         match partition.elements.checks.iter().find(|it| it.oid == oid) {
