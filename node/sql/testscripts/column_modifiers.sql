@@ -86,13 +86,13 @@ INSERT INTO c DEFAULT VALUES RETURNING *;
 
 SET dialect = postgresql15;
 
-CREATE TABLE g (i int, j int, m int GENERATED ALWAYS AS (mod(i, j)) STORED, r text GENERATED ALWAYS AS (repeat('a', abs(i))) STORED);
+CREATE TABLE computed (i int, j int, m int GENERATED ALWAYS AS (mod(i, j)) STORED, r text GENERATED ALWAYS AS (repeat('a', abs(i))) STORED);
 
-INSERT INTO g VALUES (-3, 2);
+INSERT INTO computed VALUES (-3, 2);
 
-ALTER TABLE g ADD t text GENERATED ALWAYS AS (abs(i)::text) STORED;
+ALTER TABLE computed ADD t text GENERATED ALWAYS AS (abs(i)::text) STORED;
 
-TABLE g;
+TABLE computed;
 
 -- A view or policy does not flatten an array of enum values.
 
