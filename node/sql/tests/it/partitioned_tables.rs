@@ -82,6 +82,6 @@ fn a_table_lock_covers_the_partitions() {
     let (cluster, mut root) = cluster();
     must(&mut root, &format!("{JOBS}; BEGIN; LOCK TABLE jobs IN SHARE MODE"));
     let mut other = cluster.session(1);
-    must(&mut other, "SET lock_timeout = '50ms'");
-    assert_eq!(code(&mut other, "INSERT INTO first VALUES (1, 1)"), "55P03");
+    must(&mut other, "BEGIN");
+    assert_eq!(code(&mut other, "LOCK TABLE first IN ROW EXCLUSIVE MODE NOWAIT"), "55P03");
 }

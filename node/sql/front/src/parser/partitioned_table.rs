@@ -62,7 +62,8 @@ fn column_options(
     loop {
         let pos = cursor.pos();
         let name = if cursor.eat_word("CONSTRAINT") { Some(cursor.ident()?) } else { None };
-        cursor.refuse(&["GENERATED", "COLLATE"], "this option on a column of a partition")?;
+        cursor.refuse(&["GENERATED"], "GENERATED on a column of a partition")?;
+        cursor.refuse(&["COLLATE"], "COLLATE on a column of a partition")?;
         if let Some(it) = constraint::column_constraint(cursor, name.clone(), &column.name, pos)? {
             constraints.push(it);
         } else if cursor.eat_words(&["NOT", "NULL"]) {
@@ -109,7 +110,8 @@ pub(super) fn action(
     cursor.expect_word("PARTITION")?;
     let partition = cursor.object_name()?;
     let action = if detaches {
-        cursor.refuse(&["CONCURRENTLY", "FINALIZE"], "DETACH PARTITION ... CONCURRENTLY")?;
+        cursor.refuse(&["CONCURRENTLY"], "DETACH PARTITION ... CONCURRENTLY")?;
+        cursor.refuse(&["FINALIZE"], "DETACH PARTITION ... FINALIZE")?;
         PartitionAction::Detach
     } else if is_table {
         PartitionAction::Attach(bound(cursor)?)
