@@ -341,7 +341,7 @@ RESET ROLE
 
 SELECT * FROM r ORDER BY id
 
--- The rest is not in PostgreSQL: plans, nested statements, and rows in regions.
+-- The rest is not in PostgreSQL: plans, nested statements, and implicit partition columns.
 
 EXPLAIN MERGE INTO t USING (VALUES (1), (2)) x (k) ON id = k
 WHEN MATCHED THEN UPDATE SET v = 0
@@ -351,17 +351,15 @@ EXPLAIN MERGE INTO t USING s ON t.id = s.id WHEN MATCHED AND v > d THEN DELETE
 
 SELECT crdb_internal.execute('MERGE INTO r USING s ON r.id = s.id WHEN MATCHED THEN DELETE')
 
-CREATE DATABASE world PRIMARY REGION eu REGIONS eu, us
+CREATE TABLE users (id INT PRIMARY KEY, email TEXT UNIQUE, region TEXT NOT NULL DEFAULT 'eu')
 
-USE world
-
-CREATE TABLE users (id INT PRIMARY KEY, email TEXT UNIQUE) LOCALITY REGIONAL BY ROW
+ALTER TABLE users PARTITION BY LIST (region) (PARTITION eu VALUES IN ('eu'), PARTITION us VALUES IN ('us'))
 
 MERGE INTO users USING (VALUES (1, 'a'), (2, 'b')) x (k, e) ON id = k
 WHEN NOT MATCHED AND k = 1 THEN INSERT VALUES (k, e)
-WHEN NOT MATCHED THEN INSERT (id, email, crdb_region) VALUES (k, e, 'us')
+WHEN NOT MATCHED THEN INSERT (id, email, region) VALUES (k, e, 'us')
 
-MERGE INTO users USING (VALUES (1)) x (k) ON id = k WHEN MATCHED THEN UPDATE SET crdb_region = 'us'
+MERGE INTO users USING (VALUES (1)) x (k) ON id = k WHEN MATCHED THEN UPDATE SET region = 'us'
 
 MERGE INTO users USING (VALUES (3, 'b')) x (k, e) ON id = k
 WHEN NOT MATCHED THEN INSERT VALUES (k, e)
@@ -369,4 +367,4 @@ WHEN NOT MATCHED THEN INSERT VALUES (k, e)
 MERGE INTO users USING (VALUES (2, 'c')) x (k, e) ON email = e
 WHEN NOT MATCHED THEN INSERT VALUES (k, e)
 
-SELECT crdb_region, * FROM users ORDER BY id
+SELECT * FROM users ORDER BY id

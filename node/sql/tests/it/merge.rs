@@ -46,13 +46,16 @@ fn a_merge_that_has_waited_chooses_its_action_for_the_new_row() {
 }
 
 #[test]
-fn a_row_without_an_action_is_not_locked() {
+fn a_row_without_an_action_is_locked_only_by_a_lookup_of_its_key() {
     let cluster = Cluster::new(2).upgraded();
     let (mut first, mut second) = (cluster.session(0), cluster.session(1));
     must(&mut first, &format!("{DIALECT}; {TABLE}; {BEGIN}"));
-    for matched in ["", "WHEN MATCHED AND v > 100 THEN DELETE"] {
-        must(&mut first, &merge(matched));
-        assert_eq!(code(&mut second, "SELECT * FROM t WHERE id = 1 FOR UPDATE NOWAIT"), "ok");
+    let by_key = merge("WHEN MATCHED AND v > 100 THEN DELETE");
+    let by_scan = by_key.replace("id = k", "id + 0 = k");
+    for (sql, expected) in [(merge(""), "ok"), (by_scan, "ok"), (by_key, "55P03")] {
+        must(&mut first, &sql);
+        let lock = "SELECT * FROM t WHERE id = 1 FOR UPDATE NOWAIT";
+        assert_eq!(code(&mut second, lock), expected, "{sql}");
     }
 }
 
