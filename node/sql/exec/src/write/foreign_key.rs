@@ -295,7 +295,7 @@ impl KeyChecks {
     }
 }
 
-/// Whether PostgreSQL would neither check foreign keys nor run their actions. Here they always hold.
+/// Whether PostgreSQL would neither check foreign keys nor run their actions.
 fn acts_as_replica(ctx: &ExecCtx<'_>) -> bool {
     let env = &ctx.info.env;
     env.dialect.rules().has_postgres_restrictions

@@ -134,7 +134,7 @@ use self::raw::{Raw, Typed, lower};
 use self::scope::{
     Clause, Cte, OuterQuery, Place, Scope, ScopeColumn, find_column, undefined_column,
 };
-use self::types::{check_ordered, coerce};
+use self::types::{check_ordered, coerce, undetermined_error};
 use self::view::{Expansion, view_write_error};
 use crate::logical::{ColumnId, ColumnIds, SharedQuery, Slot};
 use crate::physical::{Column, Derivation, ParameterUse, PlanTables, StagedPart, StatementPlan};
@@ -314,7 +314,7 @@ pub fn analyze(
         .params
         .iter()
         .enumerate()
-        .map(|(i, ty)| ty.ok_or_else(|| restrictions::undetermined_error(i)))
+        .map(|(i, ty)| ty.ok_or_else(|| undetermined_error(i)))
         .collect::<Result<_>>()?;
     let tables = PlanTables::new(snapshot, analyzer.uses, analyzer.needs, &plan);
     let Analyzer { has_nested, has_lock_policy, folded_bytes, .. } = analyzer;

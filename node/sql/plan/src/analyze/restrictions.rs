@@ -1,16 +1,11 @@
 //! The checks that refuse expressions which could run, because PostgreSQL refuses them.
 
-use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Result, SqlError, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::raw::{Raw, Typed};
+use super::types::undetermined_error;
 use crate::physical::Column;
-
-/// Returns the error for a parameter whose type nothing determines.
-pub(super) fn undetermined_error(index: usize) -> SqlError {
-    let message = format!("could not determine data type of parameter ${}", index + 1);
-    SqlError::new(SqlState::INDETERMINATE_DATATYPE, message)
-}
 
 impl Analyzer<'_> {
     /// Fails for a parameter without a type, in a place that takes any type.

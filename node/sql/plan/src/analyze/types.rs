@@ -120,6 +120,12 @@ fn with_modifiers(ty: SqlType, name: &ast::TypeName) -> Result<TypeSpec> {
     Ok(spec)
 }
 
+/// Returns the error for a parameter whose type nothing determines.
+pub(super) fn undetermined_error(index: usize) -> SqlError {
+    let message = format!("could not determine data type of parameter ${}", index + 1);
+    SqlError::new(SqlState::INDETERMINATE_DATATYPE, message)
+}
+
 /// Fails if values of a type cannot be compared. `kind` is that of the missing operator.
 pub(super) fn check_ordered(ty: SqlType, kind: &str) -> Result<()> {
     if ty.has_order() {
