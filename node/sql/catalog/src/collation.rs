@@ -22,10 +22,11 @@ const FIRST_LANGUAGE: u32 = 12_342;
 pub const ICU_SUFFIX: &str = "-x-icu";
 
 /// The names of the collations of languages, in the order of their OIDs. Descriptors store those,
-/// so the list of locales may only grow at its end.
-static LANGUAGES: LazyLock<Vec<String>> = LazyLock::new(|| {
+/// so the list of locales may only grow at its end. A `!` reserves the OID of a locale that ICU4X
+/// would order by the rules of another.
+static LANGUAGES: LazyLock<Vec<Option<String>>> = LazyLock::new(|| {
     let locales = include_str!("icu_locales.txt").split_whitespace();
-    locales.map(|locale| format!("{locale}{ICU_SUFFIX}")).collect()
+    locales.map(|it| (!it.starts_with('!')).then(|| format!("{it}{ICU_SUFFIX}"))).collect()
 });
 
 /// The locale of a database that names none: Unicode strings that compare by bytes.
@@ -50,7 +51,8 @@ impl Locale {
 
 /// Lists the name and OID of every collation.
 pub fn all() -> impl Iterator<Item = (&'static str, u32)> {
-    BYTE_ORDERS.into_iter().chain(LANGUAGES.iter().map(String::as_str).zip(FIRST_LANGUAGE..))
+    let languages = LANGUAGES.iter().zip(FIRST_LANGUAGE..);
+    BYTE_ORDERS.into_iter().chain(languages.filter_map(|(name, oid)| Some((name.as_deref()?, oid))))
 }
 
 /// Whether a collation is that of a language.
@@ -95,7 +97,7 @@ pub fn of_column(name: Option<&ast::ObjectName>, ty: SqlType) -> Result<Option<u
 /// Returns the name of a collation.
 pub fn name(oid: u32) -> Option<&'static str> {
     match oid.checked_sub(FIRST_LANGUAGE) {
-        Some(at) => LANGUAGES.get(at as usize).map(String::as_str),
+        Some(at) => LANGUAGES.get(at as usize)?.as_deref(),
         None => BYTE_ORDERS.iter().find(|(_, it)| *it == oid).map(|(name, _)| *name),
     }
 }
