@@ -78,6 +78,14 @@ WITH RECURSIVE r (s) AS (SELECT 'a' UNION SELECT de FROM r, w) SELECT * FROM r
 
 SELECT 1 COLLATE "en-x-icu"
 
+SELECT DISTINCT de FROM w ORDER BY de COLLATE "C"
+
+SELECT max(de) FROM json_populate_recordset(NULL::w, '[{"de": "a"}, {"de": "B"}]')
+
+SELECT 'a' COLLATE "haw-x-icu"
+
+SELECT COLLATION FOR (de) FROM w
+
 SELECT k FROM w ORDER BY w
 
 -- Definitions.

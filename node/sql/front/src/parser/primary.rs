@@ -3,7 +3,7 @@
 use super::cursor::Cursor;
 use super::name::{OBJECT_PARTS_MAX, limit_parts};
 use crate::ast::{ALL_FIELDS, CaseBranch, ColumnRef, Expr, Ident, ObjectName, Pos, Subscript};
-use crate::error::Result;
+use crate::error::{ParseError, Result};
 use crate::lexer::Token;
 
 impl Cursor<'_> {
@@ -45,6 +45,12 @@ impl Cursor<'_> {
                 return Ok(Expr::Column(ColumnRef { parts: self.dotted_idents()? }));
             }
             ("DEFAULT", _) => |_, pos| Ok(Expr::Default(pos)),
+            ("COLLATION", Token::Word)
+                if self.peek_nth_word(1).as_deref() == Some("FOR")
+                    && self.peek_nth(2) == Token::LParen =>
+            {
+                return Err(ParseError::unsupported("COLLATION FOR", pos));
+            }
             ("CASE", _) => Self::case,
             ("CAST", _) => Self::cast,
             ("ARRAY", Token::LParen) => |it, pos| Ok(Expr::ArraySubquery(it.subquery()?, pos)),

@@ -1,6 +1,7 @@
 //! Analysis of the values of composite types: their conversion from records, their literals,
 //! assignments to their fields, and `json_populate_record`.
 
+use crdb_sql_catalog::ColumnDesc;
 use crdb_sql_expr::func::json::records::{POPULATE_RECORD, POPULATE_RECORDS};
 use crdb_sql_expr::{Binding, FuncRef, SrfKind};
 use crdb_sqlfront::ast::{self, ALL_FIELDS};
@@ -18,6 +19,7 @@ use super::names::{NamedRelation, lookup_table};
 use super::raw::{Raw, SharedOperands, Typed, Unplanned};
 use super::scope::{Clause, Scope};
 use crate::logical::scalar::is_relative_time;
+use crate::physical::Derivation;
 
 /// Returns the type of the JSON argument and whether the result is a set, if the name is that of
 /// `json_populate_record` or one of its relatives.
@@ -147,7 +149,7 @@ impl Analyzer<'_> {
             let (from, fields) = (it.ty(), self.row_fields(it.spec)?);
             let is_record = from == SqlType::Record;
             let expr = if is_record { it.expr } else { retyped(it.expr, from, SqlType::Record) };
-            Ok(Typed::of(expr, self.record_type(&fields)))
+            Ok(Typed { expr, spec: self.record_type(&fields), ..it })
         };
         Ok((as_record(left)?, as_record(right)?))
     }
@@ -231,8 +233,13 @@ impl Analyzer<'_> {
             && let Ok(NamedRelation::Table(table, _)) = lookup_table(self.info, self.snapshot, &ty.name)
         {
             let columns = table.columns().iter().filter(|it| it.is_public() && !it.hidden);
-            let spec = self.record_type(&columns.map(|it| (it.name.clone(), it.spec)).collect());
-            let base = Typed::of(Raw::Const(Datum::Null), spec);
+            let field = |it: &ColumnDesc| {
+                let collation = Derivation::of_stored(it.collation);
+                (it.name.clone(), Typed { expr: Raw::Const(Datum::Null), spec: it.spec, collation })
+            };
+            let row = self.record(columns.map(field).collect())?;
+            let base = Typed { expr: Raw::Const(Datum::Null), ..row };
+            self.operands = self.operands.and(base.ty(), base.collation);
             return Ok([vec![base], self.exprs(scope, rest, clause)?].concat());
         }
         self.exprs(scope, args, clause)

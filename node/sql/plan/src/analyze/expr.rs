@@ -406,7 +406,7 @@ impl Analyzer<'_> {
                 }
                 None => &ILIKE,
             },
-            ast::LikeKind::SimilarTo => &SIMILAR,
+            ast::LikeKind::SimilarTo => self.pattern_collation("~", operands).map(|_| &SIMILAR)?,
         };
         let binding = Binding { semantics: self.semantics(), ..Binding::NONE };
         let call = Raw::Call(FuncRef::bound(entry, binding), args);

@@ -328,7 +328,15 @@ impl Analyzer<'_> {
                     (list.position_of(expr), spec.ty, collation)
                 }
             };
-            if list.is_distinct && at >= columns.len() {
+            // COLLATE leaves no trace in an expression, but makes it another one.
+            let is_key = |(column, e): (&Column, &Raw)| {
+                column.collation == collation && Some(e) == list.exprs.get(at)
+            };
+            let is_selected = |column: &Column| {
+                !column.collation.has_language() && !collation.has_language()
+                    || columns.iter().zip(&list.exprs).any(is_key)
+            };
+            if list.is_distinct && !columns.get(at).is_some_and(is_selected) {
                 return Err(SqlError::new(
                     SqlState::INVALID_COLUMN_REFERENCE,
                     "for SELECT DISTINCT, ORDER BY expressions must appear in select list",
