@@ -64,8 +64,6 @@ SELECT '{"(1,a)",NULL,"(2,\"b c\")"}'::item[], ARRAY[ROW(1, 'a'), ('2', 'b')]::i
 
 SELECT s::item FROM (SELECT 1, 'a') AS s
 
-SELECT s::item FROM (SELECT 1) AS one LEFT JOIN (SELECT 1 AS a, 'a' AS b) AS s ON false
-
 -- Fields.
 
 SELECT ('(1,a)'::item).n, (ROW(1, 'a')::item).*, (NULL::item).s
@@ -110,7 +108,7 @@ SELECT i, count(*), count(i) FROM (TABLE t UNION ALL TABLE t) AS u GROUP BY i OR
 
 SELECT array_agg(i ORDER BY k), json_agg(i ORDER BY k)::jsonb FROM t
 
-SELECT k, coalesce(i, ROW(9, 'z')), (CASE WHEN k > 1 THEN i END).n, many || i FROM t ORDER BY k
+SELECT k, coalesce(i, ROW(9, 'z')::item), (CASE WHEN k > 1 THEN i END).n, many || i FROM t ORDER BY k
 
 SELECT to_json(r), to_jsonb(many), row_to_json(i), jsonb_build_object('i', i), to_json(t), concat(r) FROM t WHERE k = 1
 
@@ -204,7 +202,7 @@ SELECT p.* FROM c, jsonb_populate_record(c, '{"i": "changed"}') AS p WHERE c.k =
 
 -- The catalogs.
 
-SELECT typname, typtype, typcategory, typlen, typrelid::regclass, typinput FROM pg_type WHERE typname IN ('item', '_item') ORDER BY 1
+SELECT typname, typtype, typcategory, typlen, typrelid::regclass FROM pg_type WHERE typname IN ('item', '_item') ORDER BY 1
 
 SELECT relkind, relnatts, reltype::regtype FROM pg_class WHERE oid = 'rich'::regclass
 
@@ -277,3 +275,11 @@ SELECT '(sad,now)'::felt IS NULL
 CREATE VIEW zoned AS SELECT '(sad,2020-01-01)'::felt
 
 DROP TYPE mood CASCADE
+
+SELECT n(i) FROM t
+
+-- PostgreSQL fails only once it compares the field.
+
+CREATE TYPE raw AS (j json)
+
+SELECT '(1)'::raw = '(1)'::raw

@@ -1,4 +1,5 @@
--- Domains. The results are those of PostgreSQL 15, except for the errors 0A000.
+-- Domains. The results are those of PostgreSQL 15, except for the errors 0A000, for the casts
+-- that it adds to a printed constraint, and for its outdated plan of a prepared INSERT.
 
 SET dialect = 'postgresql15'
 
@@ -118,7 +119,7 @@ PREPARE put AS INSERT INTO t (k) VALUES ($1)
 
 EXECUTE put (-1)
 
-SELECT k, s + 1, upper(c), f < 'glad' FROM t WHERE k >= 2::pos ORDER BY k
+SELECT k, s + 1, upper(c), f::mood < 'glad' FROM t WHERE k >= 2::pos ORDER BY k
 
 CREATE TABLE r (k int PRIMARY KEY, n required, s small DEFAULT NULL)
 
@@ -135,6 +136,8 @@ MERGE INTO r USING (SELECT 9 AS m) AS s ON k = m WHEN NOT MATCHED THEN INSERT VA
 MERGE INTO r USING (SELECT 1 AS m) AS s ON k = m WHEN MATCHED THEN UPDATE SET n = 2 WHEN NOT MATCHED THEN INSERT (k) VALUES (m)
 
 UPDATE r SET n = DEFAULT
+
+UPDATE r SET n = nullif(n, n)
 
 CREATE TABLE g (a int, b small GENERATED ALWAYS AS (a * 2) STORED, n required GENERATED ALWAYS AS (a) STORED)
 
@@ -369,3 +372,5 @@ CREATE DOMAIN numbered AS int DEFAULT nextval('numbers')
 CREATE DOMAIN nested AS int CHECK (VALUE::pos > 1)
 
 CREATE DOMAIN sorted AS text COLLATE "C"
+
+SELECT pos(1)

@@ -94,8 +94,8 @@ impl<'a> TableEdits<'a> {
         Ok(())
     }
 
-    /// Fails if the labels of an enum can be in a text that [`Self::follow_labels`] does not rewrite:
-    /// the expression of a domain, or the literal of a composite type.
+    /// Fails if the labels of an enum can be in a text that [`Self::follow_labels`] does not
+    /// rewrite: the expression of a domain, or the literal of a composite type.
     pub(super) fn refuse_unknown_labels(&self, ty: &EnumDesc) -> Result<()> {
         let has_text = |it: &&EnumDesc| {
             it.composite.is_some() || it.domain.as_ref().is_some_and(|it| it.sql().next().is_some())

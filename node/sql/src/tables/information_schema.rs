@@ -1,7 +1,7 @@
 //! The `information_schema` tables.
 
 use crdb_sql_catalog::definition::Style;
-use crdb_sql_catalog::{ColumnDesc, EnumDesc, SequenceDesc};
+use crdb_sql_catalog::{ColumnDesc, SequenceDesc};
 use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
 use crdb_value::{Datum, Row, SqlType as S, TypeSpec, interval};
 
@@ -145,7 +145,6 @@ pub(super) fn column(
     c: &ColumnDesc,
     identity: Option<&SequenceDesc>,
 ) -> Row {
-    let domain = listing.catalog.enum_by_id(c.spec.domain.into());
     let (spec, is_nullable) = shown_type(listing, c);
     let ty = spec.ty;
     let (precision, radix, scale) = match (spec.precision_scale(), ty) {
@@ -216,7 +215,7 @@ pub(super) fn column(
     let options = options.unwrap_or_default();
     row.resize(COLUMNS.len() - options.len(), Datum::Null);
     row.extend(options);
-    domain.into_iter().for_each(|it| set_domain(listing, &mut row, it));
+    set_domain(listing, &mut row, c.spec);
     row
 }
 
@@ -238,7 +237,8 @@ fn shown_type(listing: &Listing<'_>, column: &ColumnDesc) -> (TypeSpec, bool) {
     (named.map_or(spec, TypeSpec::plain), column.nullable && domain.is_none_or(|it| !it.not_null))
 }
 
-fn set_domain(listing: &Listing<'_>, row: &mut Row, domain: &EnumDesc) {
+fn set_domain(listing: &Listing<'_>, row: &mut Row, spec: TypeSpec) {
+    let Some(domain) = listing.catalog.enum_by_id(spec.domain.into()) else { return };
     let values = [listing.database(), listing.schema(domain.schema), text(domain.name.as_str())];
     for (name, value) in ["domain_catalog", "domain_schema", "domain_name"].into_iter().zip(values)
     {

@@ -72,7 +72,10 @@ const SET_FUNCTIONS: Section = Section {
 
 const CONDITIONALS: Section = Section {
     title: "Conditional and special forms",
-    sources: &[("plan/src/analyze/call.rs", "call_function")],
+    sources: &[
+        ("plan/src/analyze/composite_types.rs", "populator"),
+        ("plan/src/analyze/call.rs", "call_function"),
+    ],
     rows: &[
         ("coalesce ifnull", "T, ...", "T"),
         ("greatest least", "T, ...", "T"),

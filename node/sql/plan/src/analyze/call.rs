@@ -251,6 +251,15 @@ impl Analyzer<'_> {
 
     /// Reads `date(x)` as `x::date`. Returns `None` if there is no such cast.
     fn cast_by_name(&mut self, name: &str, mut args: Vec<Typed>) -> Option<Result<Typed>> {
+        let named = self.info.env.path.user_type(self.snapshot, &[name]);
+        let is_type =
+            named.and_then(|it| self.snapshot.enum_of(it)).is_some_and(|it| it.domain.is_some());
+        if let [arg] = args.as_slice() {
+            let fields = self.row_fields(arg.spec).ok().filter(|_| arg.ty() != SqlType::Record);
+            if is_type || fields.is_some_and(|all| all.iter().any(|(it, _)| it == name)) {
+                return Some(Err(SqlError::unsupported("a domain or a field as a function")));
+            }
+        }
         let ty = SqlType::from_name(name).filter(|ty| ty.pg_name() == name && args.len() == 1)?;
         let ty = if self.dialect.rules().has_json_type { ty } else { ty.json_as_jsonb() };
         match self.coerce(args.pop()?, TypeSpec::plain(ty), CastContext::Explicit) {
@@ -299,7 +308,7 @@ impl Analyzer<'_> {
             }
             (ty, _) => ty,
         };
-        let (spec, l) = (self.common_spec(ty, &[l.spec]), shared.add(l));
+        let (spec, l) = (self.with_modifier_of(self.common_spec(ty, &[l.spec]), ty), shared.add(l));
         let (left, right) = self.coerce_for_comparison(l.clone(), r, "=", ast::Pos::UNKNOWN)?;
         let value = self.coerce_implicit(l, ty)?;
         let equal = Raw::Compare(crdb_sql_expr::CmpOp::Eq, Box::new(left), Box::new(right));

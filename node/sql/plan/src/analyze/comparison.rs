@@ -42,13 +42,15 @@ impl Analyzer<'_> {
     ) -> Result<(Raw, Raw)> {
         let (l, r) = self.as_records(l, r)?;
         let (lt, rt) = (l.ty(), r.ty());
+        if lt == rt {
+            self.check_fields_comparable(l.spec)?;
+        }
         // Record comparison does not coerce fields, so their types must be equal.
         if (lt, rt) == (SqlType::Record, SqlType::Record) {
             let types = |it: &Typed| {
                 self.fields(it.clone())
                     .map(|all| all.iter().map(|(_, it)| it.ty()).collect::<Vec<_>>())
             };
-            self.check_fields_comparable(l.spec)?;
             if types(&l)? != types(&r)? {
                 return Err(SqlError::unsupported("comparing records whose fields differ in type")
                     .with_position(pos.0));

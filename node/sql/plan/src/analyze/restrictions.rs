@@ -29,9 +29,14 @@ impl Analyzer<'_> {
         // A record type refers only to earlier ones, but may do so many times.
         let mut seen = std::collections::HashSet::new();
         while let Some(record) = pending.pop() {
-            let at = usize::try_from(record.typmod).ok();
-            let at = at.filter(|at| record.ty == SqlType::Record && seen.insert(*at));
-            let Some(fields) = at.and_then(|at| self.records.get(at)) else { continue };
+            let record = match record.ty.element() {
+                ty @ SqlType::Composite(_) => TypeSpec::plain(ty),
+                _ => record,
+            };
+            let is_new = record.ty.is_row() && seen.insert(record);
+            let Some(fields) = is_new.then(|| self.row_fields(record).ok()).flatten() else {
+                continue;
+            };
             if let Some((_, field)) = fields.iter().find(|(_, it)| !it.ty.has_order()) {
                 let feature = format!("comparing records with a field of type {}", field.ty);
                 return Err(SqlError::unsupported(feature).with_hint("Cast it to jsonb or text."));

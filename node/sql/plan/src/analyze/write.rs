@@ -121,8 +121,8 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Analyzes the DEFAULT expression of a column of `table`, or that of its domain. Without one, it
-    /// is a NULL that has to pass the domain's check.
+    /// Analyzes the DEFAULT expression of a column of `table`, or that of its domain. Without one,
+    /// it is a NULL that has to pass the domain's check.
     fn default_expr(&mut self, table: &TableDesc, column: &ColumnDesc) -> Result<Option<Raw>> {
         let is_supplied = column.generated.is_none() && column.state != ColumnState::Dropping;
         let domain = self.snapshot.domain_of(column.spec).filter(|_| is_supplied);

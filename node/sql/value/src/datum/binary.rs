@@ -129,16 +129,7 @@ impl Datum {
             }
             SqlType::Timestamp => Self::Timestamp(decode_timestamp(ty, bytes, settings)?),
             SqlType::TimestampTz => Self::TimestampTz(decode_timestamp(ty, bytes, settings)?),
-            SqlType::Interval => {
-                let all = fixed::<16>(bytes).ok_or_else(bad)?;
-                let (micros, rest) = all.split_first_chunk::<8>().ok_or_else(bad)?;
-                let (days, months) = rest.split_first_chunk::<4>().ok_or_else(bad)?;
-                Self::Interval(Interval {
-                    micros: i64::from_be_bytes(*micros),
-                    days: i32::from_be_bytes(*days),
-                    months: i32::from_be_bytes(fixed(months).ok_or_else(bad)?),
-                })
-            }
+            SqlType::Interval => Self::Interval(decode_interval(bytes).ok_or_else(bad)?),
             SqlType::Uuid => Self::Uuid(fixed(bytes).ok_or_else(bad)?),
             SqlType::Jsonb => {
                 let body = match bytes {
@@ -246,6 +237,16 @@ fn utf8(bytes: &[u8]) -> Result<&str> {
 
 fn fixed<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
     bytes.try_into().ok()
+}
+
+fn decode_interval(bytes: &[u8]) -> Option<Interval> {
+    let (micros, rest) = bytes.split_first_chunk::<8>()?;
+    let (days, months) = rest.split_first_chunk::<4>()?;
+    Some(Interval {
+        micros: i64::from_be_bytes(*micros),
+        days: i32::from_be_bytes(*days),
+        months: i32::from_be_bytes(fixed(months)?),
+    })
 }
 
 fn decode_date(bytes: [u8; 4]) -> Result<i32> {
