@@ -10,7 +10,8 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::undefined;
-use super::collate::{Operands, SortKeys, key_first, keys_to_values, ordered};
+use super::collate::{SortKeys, key_first, keys_to_values, ordered};
+use super::operands::Operands;
 use super::raw::{Aggregate, Raw, Typed, Unplanned, must_run_once, needs_apply};
 use super::scope::{Clause, Scope};
 use super::types::{check_ordered, common_type};

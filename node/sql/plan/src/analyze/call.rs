@@ -13,7 +13,7 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Fields, Result, Semantics, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::collate::Operands;
+use super::operands::Operands;
 use super::raw::{Raw, SharedOperands, Typed, Unplanned, has_aggregate, has_srf};
 use super::scope::{Clause, Scope};
 use super::types::{check_ordered, common_type};

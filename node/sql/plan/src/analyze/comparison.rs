@@ -7,7 +7,8 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::collate::{Operands, SortKeys, ordered};
+use super::collate::{SortKeys, ordered};
+use super::operands::Operands;
 use super::raw::{Raw, SharedOperands, Typed, boolean};
 use super::scope::{Clause, Scope};
 

@@ -10,7 +10,7 @@ use crdb_sqlfront::ast::{self, ALL_FIELDS};
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::collate::Operands;
+use super::operands::Operands;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Scope, qualifier_matches};
 use crate::physical::Derivation;

@@ -14,8 +14,8 @@ use crdb_value::{
 };
 
 use super::Analyzer;
-use super::collate::Operands;
 use super::comparison::no_operator;
+use super::operands::Operands;
 use super::raw::{Raw, SharedOperands, Typed, boolean, has_srf, lower};
 use super::scope::{Clause, Scope};
 use super::types::{common_type, has_session_input};

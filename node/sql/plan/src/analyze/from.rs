@@ -10,10 +10,10 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::function_name;
-use super::collate::Operands;
 use super::index::apply_hint;
 use super::names::NamedRelation;
 use super::needs::virtual_needs;
+use super::operands::Operands;
 use super::raw::Raw;
 use super::row_security::PolicyUse;
 use super::scope::{Clause, Relation, Scope, ScopeColumn, table_scope};

@@ -47,6 +47,7 @@ mod mutability;
 mod names;
 mod needs;
 mod objects;
+mod operands;
 mod operator;
 mod output;
 mod output_name;
@@ -126,10 +127,10 @@ pub use type_definition::TypeDefiner;
 pub use utility::{parameter_types, zone_field_type};
 
 use self::bindings::Bindings;
-use self::collate::Operands;
 use self::domains::may_have_constraints;
 use self::locked_items::LockedItems;
 use self::names::{NamedRelation, lookup_except};
+use self::operands::Operands;
 use self::raw::{Raw, Typed, lower};
 use self::scope::{
     Clause, Cte, OuterQuery, Place, Scope, ScopeColumn, find_column, undefined_column,

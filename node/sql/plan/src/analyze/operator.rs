@@ -15,9 +15,10 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::collate::{Operands, in_case};
+use super::collate::in_case;
 use super::comparison::no_operator;
 use super::expr::comparison;
+use super::operands::Operands;
 use super::raw::{Raw, Typed, boolean};
 
 fn unary_name(op: UnaryOp) -> &'static str {

@@ -7,7 +7,8 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::collate::{Operands, ordered};
+use super::collate::ordered;
+use super::operands::Operands;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Relation, Scope};
 use super::types::{check_ordered, common_type, has_session_input};

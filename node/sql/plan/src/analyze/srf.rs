@@ -11,9 +11,9 @@ use crdb_value::{Datum, Fields, Result, SqlError, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::{function_name, needless_definitions_error, undefined};
-use super::collate::Operands;
 use super::composite::integer;
 use super::domains::element_spec;
+use super::operands::Operands;
 use super::raw::{Raw, Typed, Unplanned};
 use super::types::common_type;
 

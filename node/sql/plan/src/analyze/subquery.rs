@@ -12,8 +12,9 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::array::array_call;
-use super::collate::{Operands, in_case, ordered};
+use super::collate::{in_case, ordered};
 use super::expr::comparison;
+use super::operands::Operands;
 use super::raw::{Raw, Subquery, Typed, Unplanned, boolean};
 use super::scope::{Clause, OuterQuery, Relation, Scope};
 use crate::logical::{ColumnId, Node, Op, Subplan};
