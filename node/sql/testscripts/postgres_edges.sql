@@ -132,7 +132,9 @@ SET TimeZone = 'UTC';
 
 SET DateStyle = 'ISO, MDY';
 
-INSERT INTO fixed DEFAULT VALUES RETURNING z, d, zs, t, frozen < now() AS is_frozen, moving = now() AS moves, later;
+INSERT INTO fixed DEFAULT VALUES RETURNING z, d, zs, t, moving = now() AS moves, later;
+
+SELECT adnum FROM pg_attrdef WHERE adrelid = 'fixed'::regclass AND pg_get_expr(adbin, adrelid) LIKE '%now%';
 
 CREATE TABLE invalid (z timestamptz DEFAULT 'never');
 
