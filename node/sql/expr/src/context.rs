@@ -1,5 +1,6 @@
 //! The inputs of an expression other than its row: parameters, outer rows and subquery results.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -7,7 +8,6 @@ use crdb_value::{
     Datum, Fields, FormatSettings, Result, Row, Semantics, SqlError, SqlState, SqlType,
 };
 
-use super::ValueCheck;
 use super::env::Env;
 use super::slot_rows::SlotRows;
 
@@ -22,6 +22,22 @@ pub enum SlotValue {
     Failed(SqlError),
 }
 
+/// A condition that a value has to satisfy.
+pub trait Constraint: Any + std::fmt::Debug + Send + Sync {
+    /// Fails unless the value satisfies it.
+    fn verify(&self, ctx: &EvalCtx<'_>, value: &Datum) -> Result<()>;
+    /// Whether `other` is an equal constraint.
+    fn equals(&self, other: &dyn Any) -> bool;
+}
+
+impl PartialEq for dyn Constraint {
+    fn eq(&self, other: &Self) -> bool {
+        self.equals(other)
+    }
+}
+
+impl Eq for dyn Constraint {}
+
 /// The facts about a call that the values of its arguments do not tell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Binding {
@@ -30,7 +46,7 @@ pub struct Binding {
     /// The fields of the result, if it is a record.
     pub fields: Option<Fields>,
     /// The constraints that the call enforces, if it is the check of a domain.
-    pub check: Option<Arc<ValueCheck>>,
+    pub check: Option<Arc<dyn Constraint>>,
     /// The semantics of the dialect in which the call was written.
     pub semantics: Semantics,
 }

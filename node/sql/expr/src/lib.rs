@@ -26,7 +26,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 pub use comparison::CmpOp;
-pub use context::{Binding, EvalCtx, SlotValue};
+pub use context::{Binding, Constraint, EvalCtx, SlotValue};
 use crdb_value::{Datum, Fields, Semantics, SqlType, TypeSpec};
 pub use env::{Env, NodeEnv, RandomState, TxnVariables, VarChange, backend_pid, semantics_of};
 pub use equality::is_identical;

@@ -1,9 +1,11 @@
 //! The constraints of domains, also those of the elements and fields inside a value.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use crdb_value::{Datum, Result, SqlError, SqlState};
 
+use super::context::Constraint;
 use super::{EvalCtx, Expr};
 
 /// The constraints that the values of one declared type have to satisfy.
@@ -33,8 +35,14 @@ impl ValueCheck {
             && self.elements.is_none()
             && self.fields.is_empty()
     }
+}
 
-    pub(crate) fn verify(&self, ctx: &EvalCtx<'_>, value: &Datum) -> Result<()> {
+impl Constraint for ValueCheck {
+    fn equals(&self, other: &dyn Any) -> bool {
+        other.downcast_ref::<Self>().is_some_and(|other| self == other)
+    }
+
+    fn verify(&self, ctx: &EvalCtx<'_>, value: &Datum) -> Result<()> {
         let domain = &self.domain;
         match (value, &self.elements) {
             (Datum::Null, _) if self.not_null => {

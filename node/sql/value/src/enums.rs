@@ -14,9 +14,8 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use crate::datum::Fields;
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::SqlType;
+use crate::types::{SqlType, TypeSpec};
 
 /// The smallest OID of an enum type. Clients take smaller ones for PostgreSQL's own types.
 pub const FIRST_ENUM_OID: u32 = 16_384;
@@ -158,7 +157,7 @@ pub trait EnumCatalog: std::fmt::Debug + Send + Sync {
     /// Returns the label of the value that has a key.
     fn enum_label(&self, ty: u32, key: &[u8]) -> Option<&str>;
     /// Returns the fields of a composite type.
-    fn composite_fields(&self, _ty: u32) -> Option<Fields> {
+    fn composite_fields(&self, _ty: u32) -> Option<Arc<[(String, TypeSpec)]>> {
         None
     }
 }

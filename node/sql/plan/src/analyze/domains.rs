@@ -17,6 +17,7 @@ use super::Analyzer;
 use super::index::parse_stored;
 use super::mutability::is_mutable;
 use super::raw::{Raw, lower};
+use super::types::may_have_constraints;
 
 /// Resolves the type of a domain's base or of an attribute, which the catalog must have.
 pub(super) fn stored_spec(catalog: &CatalogData, ty: DeclaredType) -> Result<TypeSpec> {
@@ -49,11 +50,6 @@ pub(super) fn value_table(database: u64, base: TypeSpec) -> Arc<TableDesc> {
         modified: 0,
         modified_nanos: 0,
     })
-}
-
-/// Whether the values of a type can have constraints.
-pub(super) fn may_have_constraints(spec: TypeSpec) -> bool {
-    spec.domain != 0 || matches!(spec.ty.element(), SqlType::Composite(_))
 }
 
 /// Returns the type of an array's elements, with their domain and without their modifier.

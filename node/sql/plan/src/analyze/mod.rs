@@ -127,7 +127,6 @@ pub use type_definition::TypeDefiner;
 pub use utility::{parameter_types, zone_field_type};
 
 use self::bindings::Bindings;
-use self::domains::may_have_constraints;
 use self::locked_items::LockedItems;
 use self::names::{NamedRelation, lookup_except};
 use self::operands::Operands;
@@ -135,7 +134,7 @@ use self::raw::{Raw, Typed, lower};
 use self::scope::{
     Clause, Cte, OuterQuery, Place, Scope, ScopeColumn, find_column, undefined_column,
 };
-use self::types::{check_ordered, coerce, undetermined_error};
+use self::types::{check_ordered, coerce, may_have_constraints, undetermined_error};
 use self::view::{Expansion, view_write_error};
 use crate::logical::{ColumnId, ColumnIds, SharedQuery, Slot};
 use crate::physical::{Column, Derivation, ParameterUse, PlanTables, StagedPart, StatementPlan};

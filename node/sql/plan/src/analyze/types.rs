@@ -126,6 +126,11 @@ pub(super) fn undetermined_error(index: usize) -> SqlError {
     SqlError::new(SqlState::INDETERMINATE_DATATYPE, message)
 }
 
+/// Whether the values of a type can have constraints.
+pub(super) fn may_have_constraints(spec: TypeSpec) -> bool {
+    spec.domain != 0 || matches!(spec.ty.element(), SqlType::Composite(_))
+}
+
 /// Fails if values of a type cannot be compared. `kind` is that of the missing operator.
 pub(super) fn check_ordered(ty: SqlType, kind: &str) -> Result<()> {
     if ty.has_order() {
