@@ -67,6 +67,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "temporary_tables",
     "subquery_plans",
     "enums",
+    "user_type_literals",
     "views",
     "view_dependencies",
     "view_privileges",
@@ -141,7 +142,7 @@ scripts! {
     comments dump extensions catalogs_15
     dialect_results postgres_expressions postgres_order postgres_types stored_dialects
     schemas table_sources temporary_tables partitioned_tables
-    domains composite_types
+    domains composite_types user_type_literals
     enums views view_dependencies view_privileges materialized_views
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones

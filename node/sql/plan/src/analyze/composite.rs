@@ -89,7 +89,12 @@ impl Analyzer<'_> {
         for (name, mut value) in members {
             self.check_determined(&value)?;
             if value.ty() == SqlType::Unknown {
-                value = Typed::new(self.coerce_implicit(value, SqlType::Text)?, SqlType::Text);
+                // A literal keeps its constant, by which a stored expression finds it again.
+                let expr = match value.expr {
+                    Raw::Const(Datum::Text(_)) => value.expr,
+                    _ => self.coerce_implicit(value, SqlType::Text)?,
+                };
+                value = Typed::new(expr, SqlType::Text);
             }
             fields.push((name, value.spec));
             values.push(value.expr);

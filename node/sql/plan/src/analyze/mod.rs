@@ -519,6 +519,11 @@ impl<'a> Analyzer<'a> {
             self.record_as(typed, to.ty, context)?
         } else {
             let format = self.format();
+            // The input of a domain refuses a long string, which only a cast of a string truncates.
+            let is_input = from.ty == SqlType::Unknown
+                && to.domain != 0
+                && (to.is_array_of_domain() || matches!(typed.expr, Raw::Param(_)));
+            let context = if is_input { CastContext::Assignment } else { context };
             coerce(
                 &mut self.params,
                 &format,

@@ -54,7 +54,9 @@ impl TypeDefiner<'_> {
     }
 
     fn uses_itself(self, used: impl IntoIterator<Item = u64>) -> bool {
-        self.catalog.with_used_types(used).contains(&self.ty.id)
+        // Nothing uses a new type, whose id may be a placeholder that another type has.
+        let is_new = self.ty.composite.is_none() && self.ty.domain.is_none();
+        !is_new && self.catalog.with_used_types(used).contains(&self.ty.id)
     }
 
     /// Analyzes an attribute of a composite type.
