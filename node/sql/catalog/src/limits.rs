@@ -84,6 +84,9 @@ crdb_settings::limits! {
         /// The maximum cost of a bcrypt hash; more fails with 54000. Each step doubles its time,
         /// and it cannot yield.
         pub bcrypt_cost: u32 = 14, min 14;
+        /// The maximum size of a string, or of the strings of an array, that is ordered by a
+        /// language's collation; more fails with 54000. Building its sort key cannot yield.
+        pub collated_bytes: usize = 1 << 20, min 1 << 20;
         /// The maximum total size of the values that a list of expressions computes for one row;
         /// more fails with 54000.
         pub computed_bytes: usize = 512 << 20, min 512 << 20;

@@ -93,3 +93,14 @@ fn a_number_in_an_array_counts_with_the_zeros_of_its_text() {
         ("SELECT ('{' || repeat('1e-16000,', 40000) || '1}')::numeric[]", "array size exceeds"),
     ]);
 }
+
+#[test]
+fn a_string_that_is_too_long_for_a_collation_is_refused_before_its_key_is_built() {
+    const COLLATED: &str = "orders at most 1048576 bytes";
+    assert_refused(&[
+        // This character expands to 18 collation elements.
+        (r#"SELECT repeat(chr(65018), 5000000) COLLATE "und-x-icu" < 'a'"#, COLLATED),
+        (r#"SELECT max(repeat('a', 1048577) COLLATE "de-x-icu")"#, COLLATED),
+        (r#"SELECT max(array_fill(repeat('a', 1000), ARRAY[2000]) COLLATE "de-x-icu")"#, COLLATED),
+    ]);
+}

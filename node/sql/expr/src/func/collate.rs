@@ -8,7 +8,7 @@
 use std::sync::{LazyLock, OnceLock};
 
 use crdb_sql_catalog::collation;
-use crdb_value::{Datum, Result, Semantics, SqlError, SqlType};
+use crdb_value::{Datum, Result, Semantics, SqlError, SqlState, SqlType};
 use icu_casemap::options::TitlecaseOptions;
 use icu_casemap::{CaseMapper, TitlecaseMapper};
 use icu_collator::CollatorBorrowed;
@@ -76,8 +76,25 @@ fn each(args: &[Datum], elem: SqlType, convert: impl Fn(&Datum) -> Result<Datum>
     }
 }
 
+/// Fails if a string or an array is too large for a sort key, before any work is spent on it.
+fn check_collated_size(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<()> {
+    let size = |value: &Datum| value.as_str().map_or(0, str::len);
+    let bytes = match args.first() {
+        Some(Datum::Array(array)) => array.items.iter().map(size).sum(),
+        value => value.map_or(0, size),
+    };
+    let max = ctx.env.node.limits.collated_bytes;
+    if bytes <= max {
+        return Ok(());
+    }
+    let message = format!("a language's collation orders at most {max} bytes, not {bytes}");
+    Err(SqlError::new(SqlState::PROGRAM_LIMIT, message)
+        .with_hint("Order by a prefix, such as left(value, 1000), or use COLLATE \"C\"."))
+}
+
 /// Returns the sort key of a string, or those of an array. Its binding has the argument's type.
 pub static SORT_KEY: Builtin = Builtin::new("collation_key", &[], SqlType::Unknown, |ctx, args| {
+    check_collated_size(ctx, args)?;
     let language = Language::of(collation_of(args))?;
     let is_padded = ctx.binding.arg(0).element() == SqlType::Bpchar;
     each(args, SqlType::Bytea, |value| {
