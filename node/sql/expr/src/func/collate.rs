@@ -5,6 +5,7 @@
 //! are broken by bytes, and the string can be read back. ICU's keys change between its versions,
 //! and must never be stored or sent to another node.
 
+use std::borrow::Cow;
 use std::sync::{LazyLock, OnceLock};
 
 use crdb_sql_catalog::collation;
@@ -14,6 +15,7 @@ use icu_casemap::{CaseMapper, TitlecaseMapper};
 use icu_collator::CollatorBorrowed;
 use icu_collator::options::CollatorOptions;
 use icu_locale_core::{LanguageIdentifier, Locale};
+use unicode_normalization::UnicodeNormalization;
 use unicode_segmentation::UnicodeSegmentation;
 
 use super::builtin::{Builtin, check_length, str_at};
@@ -46,7 +48,7 @@ impl Language {
     /// Returns the sort key of `text`, which is ordered like its prefix `significant`.
     fn key(&self, significant: &str, text: &str) -> Vec<u8> {
         let mut key = Vec::with_capacity(2 * text.len() + 8);
-        let Ok(()) = self.collator.write_sort_key_to(significant, &mut key);
+        let Ok(()) = self.collator.write_sort_key_to(&stream_safe(significant), &mut key);
         key.push(0);
         key.extend_from_slice(text.as_bytes());
         key
@@ -60,6 +62,12 @@ impl Language {
         let title = |it| TitlecaseMapper::new().titlecase_segment_to_string(it, &self.id, options);
         parts.flat_map(UnicodeSegmentation::split_word_bounds).map(title).collect()
     }
+}
+
+/// Breaks runs of over 30 combining marks with an ignorable character, as Unicode's Stream-Safe
+/// Text Format does. The collator's time grows with the square of a run's length.
+fn stream_safe(text: &str) -> Cow<'_, str> {
+    if text.is_ascii() { Cow::Borrowed(text) } else { Cow::Owned(text.stream_safe().collect()) }
 }
 
 fn collation_of(args: &[Datum]) -> u32 {
@@ -224,5 +232,18 @@ mod tests {
                 assert_eq!(key.splitn(2, |it| *it == 0).nth(1), Some(word.as_bytes()), "{name}");
             }
         }
+    }
+
+    #[test]
+    fn the_collator_sees_at_most_thirty_marks_in_a_row() {
+        let (_, oid) = collation::all().find(|(name, _)| *name == "und-x-icu").unwrap();
+        let key = |text: &str| Language::of(oid).unwrap().key(text, "");
+        // Normalization moves the dot below before the acute accents of its run.
+        let is_reordered = |accents: usize| {
+            let accents = "\u{301}".repeat(accents);
+            key(&format!("a{accents}\u{323}")) == key(&format!("a\u{323}{accents}"))
+        };
+        assert!(is_reordered(29));
+        assert!(!is_reordered(30));
     }
 }
