@@ -114,6 +114,16 @@ SELECT '{"a": 1}' ?| '{a}';
 
 SELECT 'a' @@ 'a';
 
+SELECT e, to_ascii('aé¦ž日😀', e) FROM unnest('{LATIN1,iso-8859-2,Latin9,WIN1250}'::name[]) e;
+
+SELECT to_ascii('é', 9);
+
+SELECT to_ascii('a');
+
+SELECT to_ascii('a', 'bogus');
+
+SELECT to_ascii('a', 42);
+
 SELECT lower('ÉA'::name), 'É'::name ILIKE 'é' AS a, 'éA'::name ~* 'a$' AS b, 'A'::name ~ '\w' AS c, 'é'::name COLLATE "default" ~ '\w' AS d;
 
 SELECT 'é'::name ~ '[[:alpha:]]';

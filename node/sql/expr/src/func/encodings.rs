@@ -2,8 +2,9 @@
 
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S};
 
-use super::builtin::t::{BYTES, NAME, TEXT};
-use super::builtin::{Builtin, bytes, bytes_at, invalid, length, str_at, text};
+use super::builtin::t::{BYTES, INT4, NAME, TEXT};
+use super::builtin::{Builtin, bytes, bytes_at, int_at, invalid, length, str_at, text};
+use crate::EvalCtx;
 
 /// The beginnings of the names of PostgreSQL's other encodings.
 const OTHERS: &str =
@@ -17,10 +18,14 @@ enum Encoding {
     Unspecified,
 }
 
+/// Drops the case and the punctuation of an encoding's name, which are not significant.
+fn normalized(name: &str) -> String {
+    name.chars().filter(char::is_ascii_alphanumeric).map(|it| it.to_ascii_lowercase()).collect()
+}
+
 fn encoding(args: &[Datum], at: usize) -> Result<Encoding> {
     let name = str_at(args, at);
-    let plain: String = name.chars().filter(char::is_ascii_alphanumeric).collect();
-    match plain.to_ascii_lowercase().as_str() {
+    match normalized(name).as_str() {
         "utf8" | "unicode" => Ok(Encoding::Utf8),
         "sqlascii" => Ok(Encoding::Unspecified),
         "latin1" | "iso88591" => Ok(Encoding::Latin1),
@@ -77,6 +82,91 @@ fn encoded(text: &str, encoding: Encoding) -> Result<Datum> {
     }
 }
 
+/// An encoding that `to_ascii` converts from.
+struct Transliteration {
+    /// PostgreSQL's number of the encoding.
+    code: i64,
+    names: [&'static str; 2],
+    /// The replacements of the bytes from 0x80 to 0xF4, as PostgreSQL 15 returns them. UTF-8 has no
+    /// higher bytes, and neither 0xC0 nor 0xC1.
+    replacements: &'static str,
+}
+
+/// The highest number of an encoding in PostgreSQL.
+const MAX_ENCODING_CODE: i64 = 41;
+
+static TRANSLITERATIONS: [Transliteration; 4] = [
+    Transliteration {
+        code: 8,
+        names: ["latin1", "iso88591"],
+        replacements: concat!(
+            r#"                                  cL Y  "Ca  -R     'u .,      ?"#,
+            "  AAAAACEEEEIIII NOOOOOxOUUUUYTBaaaaaaaceeeeiiii nooo",
+        ),
+    },
+    Transliteration {
+        code: 9,
+        names: ["latin2", "iso88592"],
+        replacements: concat!(
+            r#"                                 A L LS "SSTZ-ZZ a,l'ls ,sstz"zz"#,
+            "  AAALCCCEEEEIIDDNNOOOOxRUUUUYTBraaaalccceeeeiiddnnoo",
+        ),
+    },
+    Transliteration {
+        code: 16,
+        names: ["latin9", "iso885915"],
+        replacements: concat!(
+            "                                  cL YS sCa  -R     Zu .z   EeY?",
+            "  AAAAACEEEEIIII NOOOOOxOUUUUYTBaaaaaaaceeeeiiii nooo",
+        ),
+    },
+    Transliteration {
+        code: 29,
+        names: ["win1250", "windows1250"],
+        replacements: concat!(
+            r#"  ' "    %S<STZZ `'"".--  s>stzz   L A  "CS  -RZ  ,l'u .,as L"lz"#,
+            "  AAALCCCEEEEIIDDNNOOOOxRUUUUYTBraaaalccceeeeiiddnnoo",
+        ),
+    },
+];
+
+impl Transliteration {
+    /// Finds an encoding by its number or its name. The default is the database's, UTF8.
+    fn find(args: &[Datum]) -> Result<&'static Self> {
+        let undefined = |message| SqlError::new(SqlState::UNDEFINED_OBJECT, message);
+        let (found, shown) = match args.get(1) {
+            Some(Datum::Text(name)) => {
+                if encoding(args, 1).is_err_and(|it| it.code == SqlState::INVALID_PARAMETER_VALUE) {
+                    return Err(undefined(format!("{name} is not a valid encoding name")));
+                }
+                let plain = normalized(name);
+                let is_named = |it: &&Self| it.names.contains(&plain.as_str());
+                (TRANSLITERATIONS.iter().find(is_named), name.to_string())
+            }
+            Some(_) => {
+                let code = int_at(args, 1);
+                if !(0..=MAX_ENCODING_CODE).contains(&code) {
+                    return Err(undefined(format!("{code} is not a valid encoding code")));
+                }
+                (TRANSLITERATIONS.iter().find(|it| it.code == code), format!("encoding {code}"))
+            }
+            None => (None, "UTF8".to_owned()),
+        };
+        found.ok_or_else(|| SqlError::unsupported(format!("conversion from {shown} to ASCII")))
+    }
+}
+
+/// Replaces each byte beyond ASCII. As in PostgreSQL, the bytes of UTF-8 are read as those of the
+/// given encoding, without a conversion.
+fn to_ascii(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let replacements = Transliteration::find(args)?.replacements.as_bytes();
+    let replaced = |byte: u8| match byte.checked_sub(0x80) {
+        Some(at) => replacements.get(usize::from(at)).copied().unwrap_or(b' '),
+        None => byte,
+    };
+    text(str_at(args, 0).bytes().map(replaced).map(char::from).collect::<String>())
+}
+
 pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("convert_from", &[BYTES, TEXT], S::Text, |_, a| {
         text(decoded(bytes_at(a, 0), encoding(a, 1)?)?)
@@ -96,6 +186,9 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::added("length", &[BYTES, NAME], S::Int4, |_, a| {
         character_count(bytes_at(a, 0), encoding(a, 1)?).map(length)
     }),
+    Builtin::added("to_ascii", &[TEXT], S::Text, to_ascii),
+    Builtin::added("to_ascii", &[TEXT, INT4], S::Text, to_ascii),
+    Builtin::added("to_ascii", &[TEXT, NAME], S::Text, to_ascii),
     Builtin::new("getdatabaseencoding", &[], S::Name, |_, _| Ok(Datum::text("UTF8"))),
     Builtin::new("pg_client_encoding", &[], S::Name, |c, _| {
         c.env.variable("client_encoding").map(Datum::text)

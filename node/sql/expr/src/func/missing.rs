@@ -20,8 +20,8 @@ const NAMES: &[&str] = &[
     "armor dearmor decrypt decrypt_iv encrypt encrypt_iv",
     // System information.
     "aclexplode current_query",
-    // Hashes of PostgreSQL's internals, and conversions that need another server encoding.
-    "hashtext hashtextextended to_ascii",
+    // Hashes of PostgreSQL's internals.
+    "hashtext hashtextextended",
 ];
 
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
