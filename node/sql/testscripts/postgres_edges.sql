@@ -126,7 +126,7 @@ SELECT to_ascii('a', 42);
 
 SELECT lower('ÉA'::name), 'É'::name ILIKE 'é' AS a, 'éA'::name ~* 'a$' AS b, 'A'::name ~ '\w' AS c, 'é'::name COLLATE "default" ~ '\w' AS d;
 
-SELECT 'é'::name ~ '[[:alpha:]]';
+SELECT 'é'::name ~ '[[:alpha:]]' AS a, 'é'::name !~ '\w' AS b, 'É'::name ~* 'é' AS c, 'É' COLLATE "C" !~* 'é' AS d, 'aé'::name ~ '(?b)a\>' AS e, 'abcéÉ'::name ~* '(a)(b)(c)(.)\4' AS f, 'é' ~ '[[:alpha:]]' AS g;
 
 -- The session that defines a default or a check reads its literals.
 

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::rc::Rc;
 
-use crdb_regex::Budget;
+use crdb_regex::{Budget, Flags, Locale};
 use crdb_sql_catalog::limits::Limits;
 use crdb_value::{Result, Semantics};
 
@@ -18,7 +18,7 @@ const CACHE: usize = 64;
 /// The maximum total length of those patterns, unless there is only one.
 const CACHE_BYTES: usize = 1 << 20;
 
-type Cache = HashMap<(crdb_regex::Flags, String), Rc<crdb_regex::Regex>>;
+type Cache = HashMap<(Flags, String), Rc<crdb_regex::Regex>>;
 
 thread_local! {
     static COMPILED: RefCell<Cache> = RefCell::default();
@@ -67,9 +67,21 @@ impl<'a> Search<'a> {
                 Engine::Cockroach(like::regex(limits, text, pattern, posix::Flags::parse(flags)?)?)
             }
             Semantics::Postgres => {
-                Engine::Postgres(compiled(pattern, flags)?, Budget::new(limits.matching_steps))
+                return Self::in_locale(limits, Locale::Unicode, text, (pattern, flags));
             }
         };
+        Ok(Self { engine, text, next: 0 })
+    }
+
+    /// Starts a search with PostgreSQL's semantics.
+    pub(crate) fn in_locale(
+        limits: &Limits,
+        locale: Locale,
+        text: &'a str,
+        (pattern, flags): (&str, &str),
+    ) -> Result<Self> {
+        let regex = compiled(pattern, Flags { locale, ..Flags::parse(flags)? })?;
+        let engine = Engine::Postgres(regex, Budget::new(limits.matching_steps));
         Ok(Self { engine, text, next: 0 })
     }
 
@@ -100,8 +112,8 @@ impl<'a> Search<'a> {
     }
 }
 
-fn compiled(pattern: &str, flags: &str) -> Result<Rc<crdb_regex::Regex>> {
-    let key = (crdb_regex::Flags::parse(flags)?, pattern.to_owned());
+fn compiled(pattern: &str, flags: Flags) -> Result<Rc<crdb_regex::Regex>> {
+    let key = (flags, pattern.to_owned());
     if let Some(found) = COMPILED.with_borrow(|all| all.get(&key).cloned()) {
         return Ok(found);
     }
@@ -123,7 +135,8 @@ mod tests {
     #[test]
     fn long_patterns_evict_each_other() {
         for number in 0..3 {
-            compiled(&format!("(?#{}){number}", "x".repeat(CACHE_BYTES / 2)), "").unwrap();
+            compiled(&format!("(?#{}){number}", "x".repeat(CACHE_BYTES / 2)), Flags::default())
+                .unwrap();
             assert_eq!(COMPILED.with_borrow(HashMap::len), 1);
         }
     }

@@ -1,4 +1,5 @@
-//! Character classes and case mappings, as glibc 2.36 defines them for C.UTF-8.
+//! Character classes and case mappings, as glibc 2.36 defines them for C.UTF-8, and as
+//! PostgreSQL does for the collation "C".
 //!
 //! They are derived from Unicode properties and restricted to the characters of Unicode 14, so that
 //! characters added later do not change the results of a stored expression.
@@ -20,6 +21,44 @@ macro_rules! space {
     () => {
         r"[\p{White_Space}--[\x85\xA0\u2007\u202F]]"
     };
+}
+
+/// The locale that decides the class and the case of a character.
+#[derive(Clone, Copy, Default, Debug, PartialEq, Eq, Hash)]
+pub enum Locale {
+    /// C.UTF-8, which knows all of Unicode.
+    #[default]
+    Unicode,
+    /// C, in which a character beyond ASCII has no other case, and no class but `cntrl`.
+    Ascii,
+}
+
+impl Locale {
+    fn knows(self, c: char) -> bool {
+        self == Self::Unicode || c.is_ascii()
+    }
+
+    /// Whether a character is in a class other than `cntrl`.
+    pub(crate) fn is_in(self, class: &NamedClass, c: char) -> bool {
+        self.knows(c) && contains(class.table(), c)
+    }
+
+    /// Returns the characters of a class.
+    pub(crate) fn members(self, class: &NamedClass) -> ClassUnicode {
+        let mut members = class.table().clone();
+        if self == Self::Ascii && class.name != "cntrl" {
+            members.intersect(&ClassUnicode::new([ClassUnicodeRange::new('\0', '\x7F')]));
+        }
+        members
+    }
+
+    pub(crate) fn lowercase(self, c: char) -> char {
+        if self.knows(c) { to_lower(c) } else { c }
+    }
+
+    pub(crate) fn uppercase(self, c: char) -> char {
+        if self.knows(c) { to_upper(c) } else { c }
+    }
 }
 
 /// A class such as `[:alpha:]`. Its table is built on first use.
@@ -61,12 +100,8 @@ impl NamedClass {
         all.find(|class| class.name == name)
     }
 
-    pub(crate) fn table(&self) -> &ClassUnicode {
+    fn table(&self) -> &ClassUnicode {
         self.table.get_or_init(|| evaluate(self.definition))
-    }
-
-    pub(crate) fn contains(&self, c: char) -> bool {
-        contains(self.table(), c)
     }
 }
 
@@ -97,7 +132,7 @@ pub(crate) fn cased_within(range: ClassUnicodeRange) -> impl Iterator<Item = cha
 }
 
 /// The simple lowercase mapping.
-pub(crate) fn to_lower(c: char) -> char {
+fn to_lower(c: char) -> char {
     if c.is_ascii() {
         return c.to_ascii_lowercase();
     }
@@ -106,7 +141,7 @@ pub(crate) fn to_lower(c: char) -> char {
 }
 
 /// The simple uppercase mapping.
-pub(crate) fn to_upper(c: char) -> char {
+fn to_upper(c: char) -> char {
     let shifted = |by| char::from_u32(u32::from(c) + by).unwrap_or(c);
     match c {
         '\0'..='\x7F' => c.to_ascii_uppercase(),

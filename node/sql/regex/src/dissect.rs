@@ -15,7 +15,6 @@ use std::ops::Range;
 use crdb_value::Result;
 
 use crate::automaton::Scan;
-use crate::ctype;
 use crate::expr::Bounds;
 use crate::positions::Positions;
 use crate::search::Search;
@@ -301,8 +300,9 @@ impl<'s, 'a> Dissector<'s, 'a> {
             ends.insert(within.start);
             return Ok(ends);
         }
-        let insensitive = self.search.program.pattern.insensitive;
-        let same = |a, b| a == b || insensitive && ctype::to_lower(a) == ctype::to_lower(b);
+        let pattern = &self.search.program.pattern;
+        let (insensitive, locale) = (pattern.insensitive, pattern.locale);
+        let same = |a, b| a == b || insensitive && locale.lowercase(a) == locale.lowercase(b);
         let mut rest = text.get(within.clone()).unwrap_or_default().chars();
         for count in 0..=bounds.max.map_or(usize::MAX, usize::from) {
             if count >= bounds.min.into() {

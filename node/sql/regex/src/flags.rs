@@ -2,6 +2,8 @@
 
 use crdb_value::{Result, SqlError, SqlState};
 
+use crate::ctype::Locale;
+
 /// The language that a pattern is written in.
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq, Hash)]
 pub enum Syntax {
@@ -29,6 +31,8 @@ pub struct Flags {
     pub line_anchors: bool,
     /// Whether white space and `#` comments in the pattern are ignored.
     pub expanded: bool,
+    /// The locale of the character classes and the case mappings. No letter selects it.
+    pub locale: Locale,
 }
 
 impl Flags {

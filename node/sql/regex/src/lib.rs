@@ -1,4 +1,4 @@
-//! PostgreSQL's regular expressions, with the results of PostgreSQL 15 in the locale C.UTF-8.
+//! PostgreSQL's regular expressions, with the results of PostgreSQL 15 in the locale C.UTF-8 or C.
 //!
 //! They differ from Perl's in more than syntax. The match is the leftmost one, and then the longest
 //! or the shortest, as the whole pattern prefers. Only then is it divided among the groups.
@@ -38,6 +38,7 @@ use std::ops::Range;
 use crdb_value::{Result, SqlError};
 
 pub use crate::budget::Budget;
+pub use crate::ctype::Locale;
 use crate::dissect::{Captures, Dissector};
 pub use crate::flags::{Flags, Syntax};
 use crate::search::{Program, Search};

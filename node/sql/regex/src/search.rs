@@ -138,8 +138,9 @@ impl Context for Search<'_> {
 
     fn holds(&mut self, constraint: Constraint, at: usize) -> Result<bool> {
         let (before, after) = self.text.split_at_checked(at).unwrap_or_default();
-        let word_before = || before.ends_with(|c| ctype::WORD.contains(c));
-        let word_after = || after.starts_with(|c| ctype::WORD.contains(c));
+        let locale = self.program.pattern.locale;
+        let word_before = || before.ends_with(|c| locale.is_in(&ctype::WORD, c));
+        let word_after = || after.starts_with(|c| locale.is_in(&ctype::WORD, c));
         Ok(match constraint {
             Constraint::TextStart => before.is_empty(),
             Constraint::TextEnd => after.is_empty(),

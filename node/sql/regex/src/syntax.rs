@@ -53,6 +53,7 @@ pub(crate) fn parse(pattern: &str, flags: Flags) -> Parsed<Pattern> {
         depth,
         lookarounds,
         insensitive: flags.insensitive,
+        locale: flags.locale,
     })
 }
 
@@ -70,7 +71,8 @@ fn parse_prefixes(cursor: &mut Cursor<'_>, mut flags: Flags) -> Parsed<Flags> {
             _ => return Err(PatternError::QuantifierOperand),
         };
     }
-    let is_letter = |c: char| c.is_ascii_alphabetic() || !c.is_ascii() && ctype::ALPHA.contains(c);
+    let is_letter =
+        |c: char| c.is_ascii_alphabetic() || !c.is_ascii() && flags.locale.is_in(&ctype::ALPHA, c);
     let has_options = cursor.rest().strip_prefix("(?").is_some_and(|r| r.starts_with(is_letter));
     if flags.syntax == Syntax::Advanced && has_options && cursor.eat("(?") {
         while !cursor.eat(")") {

@@ -8,6 +8,7 @@ use std::mem;
 use std::ops::Range;
 
 use crate::automaton::{Automaton, Mode};
+use crate::ctype::Locale;
 use crate::expr::{Bounds, Direction, Expr};
 
 /// A parsed pattern.
@@ -19,6 +20,8 @@ pub(crate) struct Pattern {
     pub(crate) lookarounds: Vec<Lookaround>,
     /// Whether back references ignore case. Classes have their cases added already.
     pub(crate) insensitive: bool,
+    /// The locale of word constraints, and of the case of back references.
+    pub(crate) locale: Locale,
 }
 
 /// A lookahead or lookbehind constraint.

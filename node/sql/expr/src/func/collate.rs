@@ -8,8 +8,9 @@
 use std::borrow::Cow;
 use std::sync::{LazyLock, OnceLock};
 
+use crdb_regex::Locale as RegexLocale;
 use crdb_sql_catalog::collation;
-use crdb_value::{Datum, Result, Semantics, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 use icu_casemap::options::TitlecaseOptions;
 use icu_casemap::{CaseMapper, TitlecaseMapper};
 use icu_collator::CollatorBorrowed;
@@ -174,20 +175,17 @@ pub fn has_classes(name: &str, pattern: &str) -> bool {
     };
     let ignores_case = name.ends_with('*') || pattern.contains("(?");
     pattern.contains("[:")
-        || has_escape("wWsSmMyY")
-        || ignores_case && (!pattern.is_ascii() || has_escape("uUx0123"))
+        || has_escape("wWsSmMyY<>")
+        || ignores_case && (!pattern.is_ascii() || has_escape("uUx0123456789"))
 }
 
 /// Applies the operator that its first argument names, under a collation that knows only ASCII's
-/// letters. Regular expressions know all, so it fails where that could change the result.
+/// letters.
 pub static MATCH_ASCII: Builtin = Builtin::new("ascii_match", &[], SqlType::Bool, |ctx, args| {
     let [name, text, pattern] = [0, 1, 2].map(|at| str_at(args, at));
     let flags = if name.ends_with('*') { "i" } else { "" };
-    let search = Search::new(&ctx.env.node.limits, Semantics::Postgres, text, (pattern, flags))?;
-    if !text.is_ascii() && has_classes(name, pattern) {
-        let feature = "case and character classes beyond ASCII under the collation \"C\"";
-        return Err(SqlError::unsupported(feature).with_hint("Use COLLATE \"default\"."));
-    }
+    let search =
+        Search::in_locale(&ctx.env.node.limits, RegexLocale::Ascii, text, (pattern, flags))?;
     Ok(Datum::Bool(search.has_match()? != name.starts_with('!')))
 });
 

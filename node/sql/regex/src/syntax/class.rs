@@ -36,7 +36,7 @@ impl ClassBuilder {
     }
 
     fn push_cases(&mut self, c: char) -> Parsed<()> {
-        let cases = [ctype::to_lower(c), ctype::to_upper(c)];
+        let cases = [self.flags.locale.lowercase(c), self.flags.locale.uppercase(c)];
         cases.into_iter().try_for_each(|case| self.push(ClassUnicodeRange::new(case, case)))
     }
 
@@ -68,7 +68,7 @@ impl ClassBuilder {
     }
 
     pub(super) fn add_class(&mut self, item: ClassItem) -> Parsed<()> {
-        let mut class = item.class.table().clone();
+        let mut class = self.flags.locale.members(item.class);
         if item.negated {
             class.negate();
         }

@@ -1,6 +1,6 @@
 //! The reading position in a pattern.
 
-use crate::ctype;
+use crate::ctype::{self, Locale};
 
 /// The unread part of a pattern.
 #[derive(Clone, Copy)]
@@ -44,9 +44,9 @@ impl<'a> Cursor<'a> {
     }
 
     /// Consumes the white space and the comments of the expanded syntax.
-    pub(super) fn skip_blanks(&mut self) {
+    pub(super) fn skip_blanks(&mut self, locale: Locale) {
         loop {
-            self.rest = self.rest.trim_start_matches(|c| ctype::SPACE.contains(c));
+            self.rest = self.rest.trim_start_matches(|c| locale.is_in(&ctype::SPACE, c));
             if !self.eat("#") {
                 return;
             }

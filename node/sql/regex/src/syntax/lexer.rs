@@ -85,7 +85,7 @@ impl<'a> Lexer<'a> {
 
     fn skip_blanks(&mut self) {
         if self.flags.expanded && self.flags.syntax != Syntax::Literal {
-            self.cursor.skip_blanks();
+            self.cursor.skip_blanks(self.flags.locale);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Comparisons with the results of PostgreSQL 15.18.
 
-use crdb_regex::{Budget, Flags, Regex, similar_to_escape};
+use crdb_regex::{Budget, Flags, Locale, Regex, similar_to_escape};
 use crdb_value::{Result, SqlState};
 
 use crate::all_matches;
@@ -32,6 +32,32 @@ fn matches_and_errors_are_those_of_postgres() {
         let actual = actual.unwrap_or_else(|error| format!("{} {error}", error.code));
         assert_eq!(&actual, expected, "{case}");
     }
+}
+
+#[test]
+fn the_locale_c_knows_only_ascii() {
+    // Each case has the result under C. That under C.UTF-8 is the opposite.
+    for (pattern, text, expected) in [
+        ("[[:alpha:]]", "é", false),
+        (r"\W", "é", true),
+        (r"[^\s]", "\u{2003}", true),
+        (r"\ma", "éa", true),
+        (r"(?b)a\>", "aé", true),
+        ("(?i)é", "É", false),
+        ("(?i)[à-ü]", "É", false),
+        ("(?i)\u{212A}", "k", false),
+        (r"(?i)(.)\1", "éÉ", false),
+        ("(?x)a\u{2003}b", "ab", false),
+    ] {
+        assert_eq!(is_match(pattern, Locale::Ascii, text), expected, "{pattern}");
+        assert_eq!(is_match(pattern, Locale::Unicode, text), !expected, "{pattern}");
+    }
+    assert!(is_match(r"(?i)^[[:cntrl:]]\wBé$", Locale::Ascii, "\u{85}abé"));
+}
+
+fn is_match(pattern: &str, locale: Locale, text: &str) -> bool {
+    let regex = Regex::new(pattern, Flags { locale, ..Flags::default() }).unwrap();
+    regex.is_match(text, &mut Budget::new(1_000_000)).unwrap()
 }
 
 #[test]
