@@ -80,8 +80,6 @@ SELECT sum(n) > 0 FROM (VALUES (9e131071), (9e131071)) v (n);
 
 -- Results that overflow in PostgreSQL without an error.
 
-SELECT age(timestamp 'infinity', timestamp '2020-01-01');
-
 SELECT timestamp '294000-01-01' - timestamp '4000-01-01 BC';
 
 SELECT make_interval(years => 2147483647);
@@ -109,6 +107,16 @@ SELECT percentile_disc(2) WITHIN GROUP (ORDER BY t) FROM days WHERE false GROUP 
 SELECT percentile_disc((SELECT 0.5)) WITHIN GROUP (ORDER BY d) FROM days;
 
 SELECT age('2020-01-01');
+
+SELECT age(timestamp 'infinity', '2020-01-01') AS a, age('2020-01-31', timestamp 'infinity') AS b, age(timestamp 'infinity', 'infinity') AS c, age(timestamptz 'infinity') < '-290000 years' AS d;
+
+SELECT age(timestamp '-infinity', '2020-01-01');
+
+SET TimeZone = 'America/New_York';
+
+SELECT age(timestamptz 'infinity', '2024-07-29');
+
+SET TimeZone = 'UTC';
 
 SELECT '{"a": 1}' ?| '{a}';
 

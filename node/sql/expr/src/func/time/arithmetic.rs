@@ -1,8 +1,10 @@
 //! The sums and differences of times and intervals.
 
 use crdb_value::cast::{cast, from_local, to_local};
-use crdb_value::civil::{Civil, DAY, SECOND};
-use crdb_value::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
+use crdb_value::civil::{Civil, DAY, HOUR, SECOND};
+use crdb_value::datetime::{
+    DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY, offset_seconds,
+};
 use crdb_value::{Datum, Interval, Result, SqlError, SqlState, SqlType as S, civil};
 
 use crate::EvalCtx;
@@ -97,13 +99,25 @@ pub(in crate::func) fn difference(ctx: &EvalCtx<'_>, a: i64, b: i64) -> Result<I
     Ok(Interval { months: 0, days, micros: diff % DAY })
 }
 
-/// Subtracts two local times field by field. `is_later` tells the order of their instants.
-fn age(ctx: &EvalCtx<'_>, a: i64, b: i64, is_later: bool) -> Result<Datum> {
-    if is_infinite(a) || is_infinite(b) {
-        return Err(ctx.overflow_error("the age of an infinite time", out_of_range()));
+/// Splits an operand of `age`, in the zone `east` seconds from UTC. PostgreSQL 15 reads `infinity`
+/// as 294277-01-09 04:00:54.775807, so that its age exceeds any other, and refuses `-infinity`.
+fn age_fields(ctx: &EvalCtx<'_>, micros: i64, east: i32) -> Result<Civil> {
+    let shift = i64::from(east) * SECOND;
+    match micros {
+        TS_INFINITY if ctx.is_postgres() => {
+            let time = 4 * HOUR + 54_775_807 + shift;
+            let day = u32::try_from(9 + time.div_euclid(DAY)).map_err(|_| out_of_range())?;
+            Ok(Civil { year: 294_277, month: 1, day, micros: time.rem_euclid(DAY) })
+        }
+        TS_INFINITY | TS_NEG_INFINITY => Err(out_of_range()),
+        _ => Ok(Civil::from_micros(micros.saturating_add(shift))),
     }
-    let (later, earlier, sign) = if is_later { (a, b, 1) } else { (b, a, -1) };
-    let (l, e) = (Civil::from_micros(later), Civil::from_micros(earlier));
+}
+
+/// Subtracts two times field by field. `east` returns the offset of their zone at an instant.
+fn age(ctx: &EvalCtx<'_>, a: i64, b: i64, east: impl Fn(i64) -> i32) -> Result<Datum> {
+    let (later, earlier, sign) = if a >= b { (a, b, 1) } else { (b, a, -1) };
+    let (l, e) = (age_fields(ctx, later, east(later))?, age_fields(ctx, earlier, east(earlier))?);
     let mut months = (l.year - e.year) * 12 + i64::from(l.month) - i64::from(e.month);
     let mut days = i64::from(l.day) - i64::from(e.day);
     let mut micros = l.micros - e.micros;
@@ -119,7 +133,7 @@ fn age(ctx: &EvalCtx<'_>, a: i64, b: i64, is_later: bool) -> Result<Datum> {
 }
 
 fn zoned_age(ctx: &EvalCtx<'_>, a: i64, b: i64) -> Result<Datum> {
-    age(ctx, to_local(a, &ctx.env.format), to_local(b, &ctx.env.format), a >= b)
+    age(ctx, a, b, |utc| offset_seconds(&ctx.env.format.zone, utc))
 }
 
 fn midnight(ctx: &EvalCtx<'_>) -> i64 {
@@ -236,18 +250,20 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("age", &[TSTZ; 2], S::Interval, |c, a| {
         zoned_age(c, micros_at(a, 0), micros_at(a, 1))
     })
+    .by_semantics()
     .stable(),
     Builtin::new("age", &[TS; 2], S::Interval, |c, a| {
-        age(c, micros_at(a, 0), micros_at(a, 1), micros_at(a, 0) >= micros_at(a, 1))
-    }),
+        age(c, micros_at(a, 0), micros_at(a, 1), |_| 0)
+    })
+    .by_semantics(),
     Builtin::new("age", &[TSTZ], S::Interval, |c, a| {
         zoned_age(c, from_local(midnight(c), &c.env.format), micros_at(a, 0))
     })
+    .by_semantics()
     .stable(),
-    Builtin::added("age", &[TS], S::Interval, |c, a| {
-        age(c, midnight(c), micros_at(a, 0), midnight(c) >= micros_at(a, 0))
-    })
-    .stable(),
+    Builtin::added("age", &[TS], S::Interval, |c, a| age(c, midnight(c), micros_at(a, 0), |_| 0))
+        .by_semantics()
+        .stable(),
     Builtin::added("date_bin", &[INTERVAL, TS, TS], S::Timestamp, date_bin),
     Builtin::added("date_bin", &[INTERVAL, TSTZ, TSTZ], S::TimestampTz, date_bin),
     Builtin::new("isfinite", &[TSTZ], S::Bool, |_, a| {
