@@ -90,9 +90,11 @@ SELECT '::1'::inet - '-9223372036854775808'::int8;
 
 SELECT width_bucket(1e308::float8, -1e308, 1.7e308, 10);
 
-SELECT timezone(interval '30 hours', timestamp '2020-01-01');
+SELECT timezone(interval '596524 hours', timestamp '2020-01-01');
 
 -- Functions and operators.
+
+SELECT z, timezone(z, timestamp '2020-01-01') AS a, timezone(z, timestamptz '2020-01-01') AS b, timezone(z, timetz '13:14:15-02') AS c FROM unnest('{26 hours,-100:30:15.9,2147483647 s}'::interval[]) z;
 
 SELECT 'x' LIKE 'x\' AS a, 'ab' ILIKE 'x\' AS b, '' LIKE '%\' AS c, 'a' LIKE 'a%\' AS d, 'ab' NOT LIKE '%b#' ESCAPE '#' AS e, 'x\' LIKE 'x\\' AS f;
 

@@ -91,15 +91,24 @@ fn from_epoch(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     }))
 }
 
+/// Returns the seconds east of UTC of a zone that is an interval, if the call has PostgreSQL's
+/// semantics. These allow far more than the 26 hours of a [`TimeZone`].
+fn interval_offset(ctx: &EvalCtx<'_>, given: &Datum) -> Result<Option<i32>> {
+    match given {
+        Datum::Interval(Interval { months: 0, days: 0, micros }) if ctx.is_postgres() => {
+            // PostgreSQL's offset overflows without an error.
+            let east = i32::try_from(micros / SECOND).ok().filter(|it| *it != i32::MIN);
+            east.map(Some).ok_or_else(|| SqlError::unsupported("a time zone of over 68 years"))
+        }
+        _ => Ok(None),
+    }
+}
+
 /// Resolves a time zone that is given by its name, or by an interval east of UTC.
 pub(super) fn zone(ctx: &EvalCtx<'_>, given: &Datum, syntax: ZoneSyntax) -> Result<TimeZone> {
     let zone = match given {
         Datum::Interval(Interval { months: 0, days: 0, micros }) => {
-            let zone = datetime::fixed_zone(micros / SECOND);
-            if zone.is_none() && ctx.has_postgres_ranges() {
-                return Err(SqlError::unsupported("a time zone of 26 hours or more"));
-            }
-            zone
+            datetime::fixed_zone(micros / SECOND)
         }
         Datum::Text(name) if ctx.is_postgres() || syntax != ZoneSyntax::AtTimeZone => {
             datetime::parse_zone_strict(name, syntax)
@@ -116,18 +125,26 @@ fn at_zone(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let ([given, time], micros) =
         (args.first_chunk().ok_or_else(out_of_range)?, micros_at(args, 1));
     let zone = || zone(ctx, given, ZoneSyntax::AtTimeZone);
+    let offset_at = |utc: i64| match interval_offset(ctx, given)? {
+        Some(east) => Ok(east),
+        None => zone().map(|it| datetime::offset_seconds(&it, utc)),
+    };
     Ok(match time {
         Datum::TimestampTz(_) if is_infinite(micros) => Datum::Timestamp(micros),
         Datum::Timestamp(_) if is_infinite(micros) => Datum::TimestampTz(micros),
         Datum::TimestampTz(_) => {
-            let offset = i64::from(datetime::offset_seconds(&zone()?, micros)) * SECOND;
+            let offset = i64::from(offset_at(micros)?) * SECOND;
             Datum::Timestamp(checked(ctx, i128::from(micros) + i128::from(offset))?)
         }
         Datum::TimeTz(_, old) => {
-            let new = datetime::offset_seconds(&zone()?, ctx.env.format.now_micros);
-            Datum::TimeTz((micros + i64::from(new - old) * SECOND).rem_euclid(DAY), new)
+            let new = offset_at(ctx.env.format.now_micros)?;
+            let shift = (i64::from(new) - i64::from(*old)) * SECOND;
+            Datum::TimeTz((micros + shift).rem_euclid(DAY), new)
         }
-        _ => Datum::TimestampTz(checked(ctx, datetime::local_to_utc(&zone()?, micros))?),
+        _ => Datum::TimestampTz(match interval_offset(ctx, given)? {
+            Some(east) => checked(ctx, i128::from(micros) - i128::from(i64::from(east) * SECOND))?,
+            None => checked(ctx, datetime::local_to_utc(&zone()?, micros))?,
+        }),
     })
 }
 
@@ -168,8 +185,8 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("to_timestamp", &[FLOAT], S::TimestampTz, from_epoch).by_semantics(),
     Builtin::new("timezone", &[TEXT, TSTZ], S::Timestamp, at_zone).by_semantics(),
     Builtin::new("timezone", &[TEXT, TS], S::TimestampTz, at_zone).by_semantics(),
-    Builtin::new("timezone", &[INTERVAL, TSTZ], S::Timestamp, at_zone),
-    Builtin::new("timezone", &[INTERVAL, TS], S::TimestampTz, at_zone),
+    Builtin::new("timezone", &[INTERVAL, TSTZ], S::Timestamp, at_zone).by_semantics(),
+    Builtin::new("timezone", &[INTERVAL, TS], S::TimestampTz, at_zone).by_semantics(),
     Builtin::added("timezone", &[TEXT, TIMETZ], S::TimeTz, at_zone).by_semantics().stable(),
-    Builtin::added("timezone", &[INTERVAL, TIMETZ], S::TimeTz, at_zone),
+    Builtin::added("timezone", &[INTERVAL, TIMETZ], S::TimeTz, at_zone).by_semantics(),
 ];
