@@ -192,6 +192,26 @@ SELECT * FROM json_populate_record(NULL::item, '[]')
 
 SELECT * FROM json_populate_record(1, '{}')
 
+SELECT t, * FROM json_populate_record(ROW(1, 'b'::text), '{"a": 5, "f1": 7}') AS t (a int4, c varchar)
+
+SELECT * FROM jsonb_populate_recordset(ROW(1, 'b'::text), '[{"f1": 2}, {"f2": "x"}]') AS t (a int4, c text)
+
+SELECT * FROM jsonb_populate_record(NULL::record, '{"a": 5, "f1": 7}') AS t (a int4, c text)
+
+SELECT * FROM json_populate_recordset(NULL::record, '[{"a": 5}, {"c": "x"}]') AS t (a int4, c text)
+
+SELECT * FROM json_populate_record(ROW(1), '{}')
+
+SELECT * FROM json_populate_record(ROW(1), '{}') AS t (a text)
+
+SELECT * FROM json_populate_record(ROW(1), '{}') AS t (a int4, b int4)
+
+SELECT * FROM json_populate_record(ROW('a'), '{}') AS t (a text)
+
+SELECT * FROM json_populate_record(ROW('abc'::text), '{}') AS t (a varchar(2))
+
+SELECT * FROM json_populate_record(NULL::item, '{}') AS t (n int4, s text)
+
 SELECT * FROM json_to_record('{"i": {"n": 1}, "p": 2}') AS r (i item, p pos)
 
 SELECT * FROM json_to_recordset('[{"p": 0}]') AS r (p pos)

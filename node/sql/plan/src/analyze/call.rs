@@ -385,14 +385,16 @@ fn result_fields(entry: &Builtin, defined: Option<Fields>) -> Result<Option<Fiel
     match (entry.ret == Ret::T(SqlType::Record), entry.columns, defined) {
         (false, _, None) => Ok(None),
         (true, [], Some(defined)) => Ok(Some(defined)),
-        (true, [], None) => Err(SqlError::syntax(
-            "a column definition list is required for functions returning \"record\"",
-        )),
+        (true, [], None) => Err(missing_definitions_error()),
         (true, own, None) => Ok(Some(
             own.iter().map(|(name, ty)| ((*name).to_owned(), TypeSpec::plain(*ty))).collect(),
         )),
         _ => Err(needless_definitions_error()),
     }
+}
+
+pub(super) fn missing_definitions_error() -> SqlError {
+    SqlError::syntax("a column definition list is required for functions returning \"record\"")
 }
 
 pub(super) fn needless_definitions_error() -> SqlError {

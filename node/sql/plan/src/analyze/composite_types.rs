@@ -13,7 +13,7 @@ use crdb_value::{
 };
 
 use super::Analyzer;
-use super::call::{function_name, undefined};
+use super::call::{function_name, needless_definitions_error, undefined};
 use super::enums::user_type;
 use super::names::{NamedRelation, lookup_table};
 use super::raw::{Raw, SharedOperands, Typed, Unplanned};
@@ -31,6 +31,64 @@ fn populator(name: &str) -> Option<(SqlType, bool)> {
         "jsonb_populate_recordset" => (SqlType::Jsonb, true),
         _ => return None,
     })
+}
+
+fn first_argument(call: &ast::FunctionCall) -> Option<&ast::Expr> {
+    if let ast::FunctionArgs::List(args) = &call.args { args.first() } else { None }
+}
+
+/// Whether an expression is `NULL::record`. No other cast may name that type.
+fn is_null_record(e: &ast::Expr) -> bool {
+    let ast::Expr::Cast { expr, ty, .. } = e else { return false };
+    matches!(**expr, ast::Expr::Literal(ast::Literal::Null, _))
+        && ty.array_depth == 0
+        && function_name(&ty.name) == "record"
+}
+
+/// Whether a call is one of `json_populate_record` or a relative on `ROW(...)` or `NULL::record`.
+/// The analyzed type does not tell, because a table's row is a `record` too.
+pub(super) fn populates_anonymous_record(call: &ast::FunctionCall) -> bool {
+    let is_anonymous = |it: &ast::Expr| matches!(it, ast::Expr::Row(..)) || is_null_record(it);
+    first_argument(call).is_some_and(is_anonymous)
+        && populator(&function_name(&call.name)).is_some()
+}
+
+/// Fails unless the fields of the record that a call populates have the types of the columns that
+/// the query defines. Their names may differ.
+fn check_definitions(call: &ast::FunctionCall, fields: &Fields, defined: &Fields) -> Result<()> {
+    use SqlType::{Bit, Bpchar, Cidr, Inet, Int4, Text, Varbit, Varchar};
+    use ast::Literal::{Null, String};
+    let mismatch = || {
+        let message = "function return row and query-specified return row do not match";
+        Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message))
+    };
+    // In PostgreSQL, such a field keeps the type `unknown`, which no column can have.
+    let is_untyped = |it: &ast::Expr| matches!(it, ast::Expr::Literal(Null | String(_), _));
+    let has_untyped = match first_argument(call) {
+        Some(ast::Expr::Row(items, _)) => items.iter().any(is_untyped),
+        _ => false,
+    };
+    if has_untyped || fields.len() != defined.len() {
+        return mismatch();
+    }
+    for ((_, field), (_, column)) in fields.iter().zip(defined.iter()) {
+        let is_same = match (field.ty, column.ty) {
+            (from, to) if from == to => true,
+            (Text | Varchar, Text | Varchar) => true,
+            // PostgreSQL also relabels these without a conversion.
+            (Text | Varchar, Bpchar) | (Cidr, Inet) | (Bit | Varbit, Bit | Varbit) => false,
+            (from, to) if to.is_oid() && (from.is_oid() || from == Int4) => false,
+            _ => return mismatch(),
+        };
+        if column.domain != 0 && column.domain != field.domain {
+            return mismatch();
+        }
+        if !is_same || column.typmod >= 0 && column.typmod != field.typmod {
+            let feature = "a column definition with another type than the record's field";
+            return Err(SqlError::unsupported(feature).with_hint("Cast the field."));
+        }
+    }
+    Ok(())
 }
 
 /// Casts between a composite type and a record that has the same fields.
@@ -214,13 +272,20 @@ impl Analyzer<'_> {
     }
 
     /// Analyzes the arguments of a call. The first one of `json_populate_record` and its relatives
-    /// may be a NULL of a table's row type.
+    /// may be a NULL of a table's row type, or of `record`.
     pub(super) fn call_arguments(
         &mut self,
         scope: &mut Scope,
         (name, args): (&str, &[ast::Expr]),
         clause: Clause,
     ) -> Result<Vec<Typed>> {
+        if let [first, rest @ ..] = args
+            && is_null_record(first)
+            && populator(name).is_some()
+        {
+            let base = Typed::new(Raw::Const(Datum::Null), SqlType::Record);
+            return Ok([vec![base], self.exprs(scope, rest, clause)?].concat());
+        }
         if let [ast::Expr::Cast { expr, ty, .. }, rest @ ..] = args
             && matches!(**expr, ast::Expr::Literal(ast::Literal::Null, _))
             && populator(name).is_some()
@@ -246,14 +311,19 @@ impl Analyzer<'_> {
     }
 
     /// Resolves a call of `json_populate_record` or a relative. Returns `None` for other functions.
+    /// `defined` are the columns that the query defines for its result.
     pub(super) fn populate_call(
         &mut self,
         call: &ast::FunctionCall,
         args: &[Typed],
+        defined: Option<&Fields>,
     ) -> Result<Option<Typed>> {
         let name = function_name(&call.name);
         let Some((json, is_set)) = populator(&name) else { return Ok(None) };
         self.gate(&name)?;
+        if call.is_variadic || !call.names.is_empty() {
+            return Err(SqlError::unsupported(format!("this form of a call of {name}")));
+        }
         let json = if self.dialect.rules().has_json_type { json } else { SqlType::Jsonb };
         let is_of = |arg: &Typed, ty| [ty, SqlType::Unknown].contains(&arg.ty());
         let (base, source) = match args {
@@ -268,11 +338,20 @@ impl Analyzer<'_> {
             }
             _ => return Err(undefined(&name, &Vec::from_iter(args.iter().map(Typed::ty)))),
         };
+        if defined.is_some() && ![SqlType::Record, SqlType::Unknown].contains(&base.ty()) {
+            return Err(needless_definitions_error());
+        }
         if !base.ty().is_row() {
             let message = format!("first argument of {name} must be a row type");
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
         }
-        let (spec, fields) = (base.spec, Some(self.row_fields(base.spec)?));
+        let (spec, fields) = match defined {
+            Some(defined) => {
+                let fields = self.populated_fields(call, base, defined)?;
+                (self.record_type(defined), Some(fields))
+            }
+            None => (base.spec, Some(self.row_fields(base.spec)?)),
+        };
         let operands = vec![base.expr.clone(), self.coerce_implicit(source.clone(), json)?];
         let binding =
             Binding { result: spec.ty, fields, semantics: self.semantics(), ..Binding::NONE };
@@ -282,5 +361,24 @@ impl Analyzer<'_> {
             expr = Raw::Unplanned(Unplanned::Set(SrfKind::Unnest), vec![expr]);
         }
         Ok(Some(Typed::of(self.with_domain_checks(expr, spec)?, spec)))
+    }
+
+    /// Returns the fields whose names select the JSON's members in a call with column definitions.
+    /// They are those of the record `base`, unless that is NULL.
+    fn populated_fields(
+        &self,
+        call: &ast::FunctionCall,
+        base: &Typed,
+        defined: &Fields,
+    ) -> Result<Fields> {
+        if !populates_anonymous_record(call) {
+            let feature = "column definitions for a record other than ROW(...) or NULL::record";
+            return Err(SqlError::unsupported(feature));
+        }
+        if matches!(base.expr, Raw::Const(Datum::Null)) {
+            return Ok(Fields::clone(defined));
+        }
+        let fields = self.row_fields(base.spec)?;
+        check_definitions(call, &fields, defined).map(|()| fields)
     }
 }

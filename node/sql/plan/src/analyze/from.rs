@@ -6,10 +6,11 @@ use crdb_sql_catalog::acl::{SELECT, UPDATE};
 use crdb_sql_catalog::{TableDesc, VirtualVisibility};
 use crdb_sqlfront::ast;
 use crdb_value::system_names::CRDB_INTERNAL;
-use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::call::function_name;
+use super::call::{function_name, missing_definitions_error};
+use super::composite_types::populates_anonymous_record;
 use super::index::apply_hint;
 use super::names::NamedRelation;
 use super::needs::virtual_needs;
@@ -231,10 +232,13 @@ impl Analyzer<'_> {
             }
             defined.push((name.value.clone(), self.cast_type(ty)?));
         }
-        let defined = (!defined.is_empty()).then(|| defined.into());
+        let defined: Option<Fields> = (!defined.is_empty()).then(|| defined.into());
         let mut scope = Scope::default();
         let args =
             self.call_arguments(&mut scope, (&name, args), Clause::Plain("functions in FROM"))?;
+        if defined.is_none() && populates_anonymous_record(&function.call) {
+            return Err(missing_definitions_error().with_position(pos.0));
+        }
         let operands = Operands::of(&args);
         let mut call =
             self.resolve_call(&function.call, args, defined).map_err(|e| e.with_position(pos.0))?;

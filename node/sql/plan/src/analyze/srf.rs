@@ -7,7 +7,7 @@ use crdb_sql_expr::func::{Arg, Builtin, Call, array_at, call_error, overload, re
 use crdb_sql_expr::{FuncRef, SrfKind};
 use crdb_sqlfront::{RESERVED, ast};
 use crdb_value::cast::CastContext;
-use crdb_value::{Datum, Fields, Result, SqlError, SqlType, TypeSpec};
+use crdb_value::{Datum, Fields, Result, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::{function_name, needless_definitions_error, undefined};
@@ -44,11 +44,8 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         let name = &*function_name(&call.name);
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
-        if let Some(populated) = self.populate_call(call, &args)? {
-            return match defined.is_some() || call.is_variadic || !call.names.is_empty() {
-                true => Err(SqlError::unsupported(format!("this form of a call of {name}"))),
-                false => Ok(populated),
-            };
+        if let Some(populated) = self.populate_call(call, &args, defined.as_ref())? {
+            return Ok(populated);
         }
         if call.is_variadic || !call.names.is_empty() || defined.is_some() {
             let names = Vec::from_iter(call.names.iter().map(ast::Ident::as_str));
