@@ -124,6 +124,10 @@ SELECT '{"a": 1}' ?| '{a}';
 
 SELECT 'a' @@ 'a';
 
+-- Cube roots are correctly rounded. With glibc 2.36, PostgreSQL's root of 27 is 3.0000000000000004.
+
+SELECT cbrt(2), ||/ 27 AS root, bool_and(cbrt(n * n * n) = n) AS exact FROM generate_series(-100, 100) n;
+
 SELECT e, to_ascii('aé¦ž日😀', e) FROM unnest('{LATIN1,iso-8859-2,Latin9,WIN1250}'::name[]) e;
 
 SELECT to_ascii('é', 9);

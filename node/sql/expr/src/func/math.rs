@@ -334,7 +334,8 @@ pub(super) const TABLE: &[Builtin] = &[
         decimal_sqrt(&decimal_at(a, 0), c.binding.semantics)
     })
     .by_semantics(),
-    Builtin::new("cbrt", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).cbrt())),
+    // This root is correctly rounded. That of `f64::cbrt` depends on the library that is linked.
+    Builtin::new("cbrt", &[FLOAT], S::Float8, |_, a| float(libm::cbrt(float_at(a, 0)))),
     Builtin::new("exp", &[FLOAT], S::Float8, |c, a| {
         let x = float_at(a, 0);
         float(nonzero(finite(x.exp(), x)?, x.is_infinite() || !c.is_postgres())?)
