@@ -4,7 +4,7 @@ SET dialect = postgresql15;
 
 SET TimeZone = 'UTC';
 
--- The last 30 years of PostgreSQL's timestamps are missing. Later ones are out of range there too.
+-- Timestamps end with the year 294276. Counted from 1970, those of its last 30 years exceed 64 bits.
 
 SELECT timestamp '294246-12-31 23:59:59.999999', timestamptz '294246-12-31 23:00+00' AT TIME ZONE 'UTC+1';
 
@@ -31,6 +31,64 @@ SELECT to_timestamp('294260-01-01', 'YYYY-MM-DD');
 SELECT to_timestamp(9223800000000);
 
 SELECT timestamptz '294246-12-31 23:00+00' AT TIME ZONE 'UTC-5';
+
+SELECT timestamp '294247-01-10 04:00:54.775805' + interval '2 us' AS first_wide, timestamp '294276-12-31 23:59:59.999999'::timestamp(0) AS rounded, timestamp '294276-12-31' - timestamp '294246-12-31' AS difference;
+
+SELECT timestamp '294276-12-31' + interval '1 day -40 hours';
+
+SELECT t, extract(epoch FROM t) AS epoch, date_part('epoch', t) AS float, extract(isodow FROM t) AS day, to_char(t, 'YYYY-DDD US') AS text, date_trunc('month', t) AS month, date_bin('7 days', t, '2001-01-01') AS bin, age(t, '2020-02-29') AS age, isfinite(t), t::date AS date, t::time AS time, to_json(t) AS json FROM (VALUES (timestamp '294247-01-10 04:00:54.775805'), ('294247-01-10 04:00:54.775807'), ('294276-12-31 23:59:59.123456')) v (t);
+
+-- Index keys reserve one microsecond.
+
+SELECT timestamp '294247-01-10 04:00:54.775806';
+
+SELECT timestamp '294247-01-10 04:00:54.775805' + interval '1 us';
+
+-- Both sides of 64 bits in keys of both directions, and in values.
+
+CREATE TABLE late (t timestamp PRIMARY KEY, z timestamptz, a timestamp[], n int);
+
+CREATE INDEX ON late (z DESC, n DESC);
+
+INSERT INTO late SELECT t, t, ARRAY[t], NULL FROM unnest('{infinity,294276-12-31 23:59:59.999999,294260-01-01,294247-01-10 04:00:54.775807,294247-01-10 04:00:54.775805,294247-01-09,2020-01-01,-infinity}'::timestamp[]) t;
+
+SELECT t, a FROM late ORDER BY t;
+
+SELECT z FROM late WHERE z > '294247-01-10 04:00:54.775805' ORDER BY z DESC;
+
+SELECT z FROM late WHERE z BETWEEN '294247-01-01' AND '294260-01-01' ORDER BY z;
+
+SELECT z FROM late WHERE z = 'infinity';
+
+SELECT count(*), min(t), max(t), max(z) FROM late WHERE t > '294247-01-10 04:00:54.775805' AND t < 'infinity';
+
+INSERT INTO late (t) VALUES ('294260-01-01');
+
+UPDATE late SET t = t + interval '1 year', z = z - interval '20 years' WHERE t = '294260-01-01' RETURNING t, z;
+
+-- A local time or an instant may be out of range where the other is not.
+
+SET TimeZone = 'America/New_York';
+
+SELECT timestamptz '294276-07-01 12:00', timestamp '294247-01-09 23:30'::timestamptz;
+
+SELECT timestamp '294276-12-31 23:00'::timestamptz;
+
+SELECT t FROM late WHERE t > timestamptz '294260-01-01' ORDER BY t;
+
+SELECT t, t > z AS is_later FROM late WHERE t >= '294260-01-01' ORDER BY t;
+
+SET TimeZone = 'Asia/Tokyo';
+
+SELECT z, z::date, date_trunc('day', z), z - interval '1 day' AS before FROM late WHERE z = '294277-01-01 08:59:59.999999';
+
+SELECT timestamptz '294277-01-01 05:00'::timestamp;
+
+SELECT date_trunc('hour', timestamptz '4714-11-24 00:00+00 BC');
+
+SET TimeZone = 'UTC';
+
+DROP TABLE late;
 
 -- Dates of any year compare with timestamps.
 

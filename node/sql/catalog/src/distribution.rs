@@ -5,6 +5,7 @@
 #![expect(clippy::cast_precision_loss, reason = "estimates are approximate")]
 
 use crdb_value::Datum;
+use crdb_value::civil::MAX_TIMESTAMP;
 use prost::Message;
 
 use crate::encoding::encode_key_datum;
@@ -49,8 +50,9 @@ fn fingerprint(value: &Datum) -> u32 {
 fn position(value: &Datum) -> Option<f64> {
     const DAY_MICROS: f64 = 86_400e6;
     let position = match value {
-        Datum::Int(it) | Datum::Time(it) | Datum::Timestamp(it) | Datum::TimestampTz(it) => {
-            *it as f64
+        Datum::Int(it) | Datum::Time(it) => *it as f64,
+        Datum::Timestamp(it) | Datum::TimestampTz(it) => {
+            it.micros().clamp(i64::MIN.into(), MAX_TIMESTAMP) as f64
         }
         Datum::Date(days) => f64::from(*days) * DAY_MICROS,
         Datum::Float(it) => *it,

@@ -81,11 +81,11 @@ impl Expr {
         self.eval_ref(ctx, row).map(Cow::into_owned)
     }
 
-    /// Whether it is a cast by [`cast::date_for_comparison`]. No other cast of a date records
-    /// PostgreSQL's semantics.
-    pub(crate) fn is_compared_date(&self) -> bool {
+    /// Whether it is a cast by [`cast::time_for_comparison`]. No other cast of a date or a
+    /// timestamp records PostgreSQL's semantics.
+    pub(crate) fn is_compared_time(&self) -> bool {
         matches!(self, Self::Cast { from, semantics, .. }
-            if semantics.is_postgres() && from.element() == SqlType::Date)
+            if semantics.is_postgres() && matches!(from.element(), SqlType::Date | SqlType::Timestamp))
     }
 
     /// Evaluates a condition. NULL counts as false.
@@ -213,8 +213,8 @@ impl Expr {
                 }
                 Datum::Null
             }
-            Self::Cast { expr, to, .. } if self.is_compared_date() => {
-                cast::date_for_comparison(&*expr.eval_ref(ctx, row)?, to.ty, &ctx.env.format)?
+            Self::Cast { expr, to, .. } if self.is_compared_time() => {
+                cast::time_for_comparison(&*expr.eval_ref(ctx, row)?, to.ty, &ctx.env.format)?
             }
             Self::Cast { expr, from, to, explicit, semantics } => {
                 let format = match cast::depends_on_semantics(*from, to.ty) {

@@ -139,7 +139,10 @@ impl Session {
         let valid_until = match options.valid_until.as_ref().map(text) {
             Some(Some(time)) => {
                 Some(match Datum::decode_text(SqlType::TimestampTz, &time, format)? {
-                    Datum::TimestampTz(micros) => Some(micros),
+                    Datum::TimestampTz(time) => Some(time.to_i64().ok_or_else(|| {
+                        SqlError::unsupported("VALID UNTIL a time after 294247-01-10 04:00:54")
+                            .with_hint("Use VALID UNTIL 'infinity'.")
+                    })?),
                     _ => None,
                 })
             }

@@ -15,7 +15,7 @@ use crdb_sql_expr::func::FOLLOWER_READ_LAG;
 use crdb_sql_plan::analyze::eval_constant;
 use crdb_sqlfront::ast::{Expr, FunctionArgs, Literal, Statement};
 use crdb_value::datetime::{DateTimeContext, parse_timestamp};
-use crdb_value::{Datum, Interval, Result, SqlError, SqlState};
+use crdb_value::{Datum, Interval, Result, SqlError, SqlState, SqlTimestamp};
 
 use super::Session;
 
@@ -169,7 +169,7 @@ impl Session {
         match value {
             Datum::Text(text) => self.text(&text, now, ago),
             Datum::Interval(interval) => offset_from_now(now, interval, ago),
-            Datum::Timestamp(micros) | Datum::TimestampTz(micros) => micros_at(micros),
+            Datum::Timestamp(time) | Datum::TimestampTz(time) => hlc_at(time),
             Datum::Int(nanos) => u64::try_from(nanos)
                 .map(|nanos| Timestamp::new(nanos, 0))
                 .map_err(|_| invalid("the timestamp is before 1970")),
@@ -184,8 +184,8 @@ impl Session {
             utc_now: self.info.env.statement_micros,
             ..format.datetime_context()
         };
-        if let Ok(micros) = parse_timestamp(text, Some(&format.zone), &context) {
-            return micros_at(micros);
+        if let Ok(time) = parse_timestamp(text, Some(&format.zone), &context) {
+            return hlc_at(time);
         }
         if text.trim().parse::<u64>().is_ok() || text.contains('.') && parse_hlc(text).is_ok() {
             return parse_hlc(text);
@@ -205,8 +205,8 @@ fn function(e: &Expr) -> Option<(&str, &[Expr])> {
     Some((call.name.last().value.as_str(), args))
 }
 
-fn micros_at(micros: i64) -> Result<Timestamp> {
-    let nanos = u64::try_from(micros).ok().and_then(|micros| micros.checked_mul(1000));
+fn hlc_at(time: SqlTimestamp) -> Result<Timestamp> {
+    let nanos = u64::try_from(time.micros()).ok().and_then(|micros| micros.checked_mul(1000));
     nanos
         .map(|nanos| Timestamp::new(nanos, 0))
         .ok_or_else(|| invalid("the timestamp is out of range"))

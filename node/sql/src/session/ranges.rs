@@ -180,8 +180,9 @@ impl Session {
         let value = constant(self.info.analysis(), &snapshot, at, spec, params)?;
         let now = self.info.env.format.now_micros;
         match value {
-            Datum::TimestampTz(at) if at > now => {
-                let nanos = u64::try_from(at).unwrap_or(0).saturating_mul(1000).min(NEVER_EXPIRES);
+            Datum::TimestampTz(at) if at.micros() > i128::from(now) => {
+                let micros = u64::try_from(at.micros()).unwrap_or(u64::MAX);
+                let nanos = micros.saturating_mul(1000).min(NEVER_EXPIRES);
                 Ok(Timestamp::new(nanos, 0))
             }
             Datum::TimestampTz(_) => Err(SqlError::new(

@@ -155,8 +155,9 @@ impl Session {
     fn first_run(&self, text: &str) -> Result<u64> {
         let refused = || invalid("first_run", "'now' or a timestamp");
         match Datum::decode_text(SqlType::TimestampTz, text, self.format_settings()) {
-            Ok(Datum::TimestampTz(micros)) => {
-                u64::try_from(micros).ok().and_then(|it| it.checked_mul(1000)).ok_or_else(refused)
+            Ok(Datum::TimestampTz(time)) => {
+                let micros = u64::try_from(time.micros()).ok();
+                micros.and_then(|it| it.checked_mul(1000)).ok_or_else(refused)
             }
             _ => Err(refused()),
         }

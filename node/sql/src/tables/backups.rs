@@ -99,7 +99,7 @@ pub(super) fn columns(show: &ShowBackup) -> &'static [(&'static str, S)] {
 
 /// Converts nanoseconds since the Unix epoch.
 pub(crate) fn time(nanos: u64) -> Datum {
-    Datum::TimestampTz(i64::try_from(nanos / 1000).unwrap_or(i64::MAX))
+    Datum::TimestampTz(i64::try_from(nanos / 1000).unwrap_or(i64::MAX).into())
 }
 
 pub(super) async fn rows(

@@ -182,7 +182,8 @@ fn history(zone: ZoneConformance) -> Vec<Row> {
 }
 
 fn time(nanos: u64) -> Datum {
-    i64::try_from(nanos / 1000).ok().filter(|_| nanos > 0).map_or(Datum::Null, Datum::TimestampTz)
+    let micros = i64::try_from(nanos / 1000).ok().filter(|_| nanos > 0);
+    micros.map_or(Datum::Null, |it| Datum::TimestampTz(it.into()))
 }
 
 fn text_or_null(value: String) -> Datum {

@@ -34,7 +34,8 @@ pub(super) async fn rows(info: &SessionInfo, id: Option<i64>) -> Result<Vec<Row>
 }
 
 fn row(job: JobInfo) -> Row {
-    let time = |nanos: u64| Datum::TimestampTz(i64::try_from(nanos / 1000).unwrap_or(i64::MAX));
+    let time =
+        |nanos: u64| Datum::TimestampTz(i64::try_from(nanos / 1000).unwrap_or(i64::MAX).into());
     vec![
         Datum::Int(job.id),
         text(job.kind),

@@ -47,7 +47,7 @@ fn cursors(info: &SessionInfo) -> Result<Vec<Row>> {
             Datum::Bool(cursor.is_holdable),
             Datum::Bool(cursor.is_binary),
             Datum::Bool(cursor.is_scrollable),
-            Datum::TimestampTz(cursor.micros),
+            Datum::TimestampTz(cursor.micros.into()),
         ]
     });
     Ok(rows.collect())
@@ -63,7 +63,7 @@ fn statement_row((name, statement): (String, NamedStatement)) -> Row {
     vec![
         text(name),
         text(prepare_text.as_deref().unwrap_or(own_text)),
-        Datum::TimestampTz(micros),
+        Datum::TimestampTz(micros.into()),
         Datum::array(S::Regtype, types.collect()),
         Datum::Bool(prepare_text.is_some()),
         int(executions - custom),

@@ -76,7 +76,7 @@ fn int(value: u64) -> Datum {
 
 fn time(nanos: u64) -> Datum {
     match i64::try_from(nanos / 1000) {
-        Ok(micros) if micros > 0 => Datum::Timestamp(micros),
+        Ok(micros) if micros > 0 => Datum::Timestamp(micros.into()),
         _ => Datum::Null,
     }
 }

@@ -23,7 +23,8 @@ pub(super) async fn rows(backups: &Backups, info: &SessionInfo) -> Result<Vec<Ro
 }
 
 fn row(protection: &Protection) -> Row {
-    let time = |nanos: u64| Datum::TimestampTz(i64::try_from(nanos / 1000).unwrap_or(i64::MAX));
+    let time =
+        |nanos: u64| Datum::TimestampTz(i64::try_from(nanos / 1000).unwrap_or(i64::MAX).into());
     let spans = protection.spans.iter();
     let spans: Vec<String> =
         spans.map(|it| format!("[{}, {})", Pretty(&it.start), Pretty(&it.end))).collect();

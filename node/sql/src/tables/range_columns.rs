@@ -282,7 +282,7 @@ pub(crate) fn enforced_until(range: &RangeInfo) -> Datum {
 /// Converts a timestamp to a SQL value, rounded to microseconds.
 pub(crate) fn micros(at: Timestamp) -> Datum {
     let nanos = at.wall_nanos.saturating_add(500);
-    Datum::Timestamp(i64::try_from(nanos / 1000).unwrap_or(i64::MAX))
+    Datum::Timestamp(i64::try_from(nanos / 1000).unwrap_or(i64::MAX).into())
 }
 
 fn megabytes(size: u64) -> Datum {

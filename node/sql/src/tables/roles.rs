@@ -153,7 +153,7 @@ fn config(role: &RoleDesc) -> Datum {
 }
 
 fn valid_until(role: &RoleDesc) -> Datum {
-    role.valid_until.map_or(Datum::Null, Datum::TimestampTz)
+    role.valid_until.map_or(Datum::Null, |it| Datum::TimestampTz(it.into()))
 }
 
 /// Returns the columns of `pg_roles` up to `rolvaliduntil`.
@@ -216,7 +216,7 @@ pub(super) fn show_rows(info: &SessionInfo) -> Result<Vec<Row>> {
         ];
         let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, word)| text(word));
         let until = role.valid_until.map(|micros| {
-            let time = Datum::TimestampTz(micros).to_text(S::TimestampTz, &info.env.format);
+            let time = Datum::TimestampTz(micros.into()).to_text(S::TimestampTz, &info.env.format);
             text(format!("VALID UNTIL={time}"))
         });
         let limit = role.connection_limit.map(|it| text(format!("CONNECTION LIMIT={it}")));

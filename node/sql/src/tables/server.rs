@@ -129,7 +129,7 @@ fn activity_row(info: &SessionInfo, row: &[Datum], session: Option<&SqlSession>)
         address,
         port,
         of("session_start"),
-        txn.map_or(Datum::Null, |it| Datum::TimestampTz(it.started_micros)),
+        txn.map_or(Datum::Null, |it| Datum::TimestampTz(it.started_micros.into())),
         of("active_query_start"),
         Datum::Null,
         Datum::Null,

@@ -364,8 +364,11 @@ fn statistics(table: &TableDesc) -> Vec<Row> {
     let created = i64::try_from(statistics.collected_nanos / 1000).unwrap_or(i64::MAX);
     let rows = statistics.columns.iter().filter_map(|it| {
         let name = text(table.column_with_id(it.column)?.name.as_str());
-        let mut row =
-            vec![Datum::Null, Datum::array(S::Text, vec![name]), Datum::TimestampTz(created)];
+        let mut row = vec![
+            Datum::Null,
+            Datum::array(S::Text, vec![name]),
+            Datum::TimestampTz(created.into()),
+        ];
         row.extend([statistics.rows, it.distinct + u64::from(it.nulls > 0), it.nulls].map(int));
         row.resize(STATISTICS_COLUMNS.len(), Datum::Null);
         Some(row)

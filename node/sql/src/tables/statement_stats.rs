@@ -76,7 +76,7 @@ impl Sum {
             quantile(0.5),
             quantile(0.99),
             seconds(max),
-            Datum::TimestampTz(i64::try_from(stats.last_micros).unwrap_or(i64::MAX)),
+            Datum::TimestampTz(i64::try_from(stats.last_micros).unwrap_or(i64::MAX).into()),
             if stats.plan.is_empty() { Datum::Null } else { text(stats.plan) },
         ]
     }

@@ -254,7 +254,7 @@ async fn table_stats(listing: &Listing<'_>) -> Result<Vec<Row>> {
             ("n_tup_del", _) => count(UsageCounter::DeletedRows),
             ("n_live_tup", Some(it)) => int(it.rows),
             ("last_analyze", Some(it)) => {
-                Datum::TimestampTz((it.collected_nanos / 1000).cast_signed())
+                Datum::TimestampTz((it.collected_nanos / 1000).cast_signed().into())
             }
             _ => Datum::Null,
         }));
@@ -352,7 +352,9 @@ async fn database_stats(info: &SessionInfo) -> Result<Vec<Row>> {
             ("tup_inserted", ..) => count_rows(UsageCounter::InsertedRows),
             ("tup_updated", ..) => count_rows(UsageCounter::UpdatedRows),
             ("tup_deleted", ..) => count_rows(UsageCounter::DeletedRows),
-            ("stats_reset", _, Some(it)) => Datum::TimestampTz(it.since_micros.cast_signed()),
+            ("stats_reset", _, Some(it)) => {
+                Datum::TimestampTz(it.since_micros.cast_signed().into())
+            }
             _ => Datum::Null,
         }));
         row

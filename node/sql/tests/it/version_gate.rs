@@ -178,6 +178,30 @@ fn an_array_of_two_dimensions_is_written_only_after_the_finalization() {
 }
 
 #[test]
+fn a_late_timestamp_is_stored_only_after_the_finalization() {
+    check_gated(
+        "CREATE TABLE t (k timestamp PRIMARY KEY, z timestamptz, a timestamp[], d date);
+         INSERT INTO t VALUES ('294247-01-09', 'infinity', '{infinity}', '294260-01-01');
+         CREATE TABLE p (k timestamp PRIMARY KEY);
+         CREATE TABLE e (k date PRIMARY KEY);
+         CREATE INDEX ON e ((k::timestamp))",
+        &[
+            "INSERT INTO t (k) VALUES ('294260-01-01')",
+            "UPDATE t SET z = '294260-01-01'",
+            "UPDATE t SET a = '{2020-01-01,294260-01-01}'",
+            "INSERT INTO e VALUES ('294260-01-01')",
+            "CREATE INDEX ON t ((d::timestamp))",
+            "CREATE TABLE u AS SELECT d::timestamp FROM t",
+            "ALTER TABLE t ADD b timestamp DEFAULT date '294260-01-01'",
+            "ALTER TABLE t ADD CHECK (k < '294276-01-01')",
+            "CREATE VIEW v AS SELECT timestamp '294247-01-10' AS at",
+            "ALTER TABLE p PARTITION BY RANGE (k)
+             (PARTITION early VALUES FROM (MINVALUE) TO ('294260-01-01'))",
+        ],
+    );
+}
+
+#[test]
 fn a_definition_has_a_new_literal_or_cast_only_after_the_finalization() {
     check_gated(
         "CREATE TABLE t (a int[] CHECK (a <> '{}'), s text[] DEFAULT '{\"{\"}', i interval);

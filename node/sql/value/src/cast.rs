@@ -1,7 +1,7 @@
 //! Casts between types: which exist, in which contexts they apply, and their implementation.
 
-use crate::datum::civil::{Civil, DAY, PG_EPOCH_DAYS, SECOND};
-use crate::datum::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
+use crate::datum::civil::{self, DAY, MAX_TIMESTAMP, MIN_TIMESTAMP, PG_EPOCH_DAYS, SECOND};
+use crate::datum::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, SqlTimestamp};
 use crate::datum::{
     Datum, Decimal, FormatSettings, Interval, Json, Record, bits, char_byte, datetime, json,
     macaddr,
@@ -9,6 +9,9 @@ use crate::datum::{
 use crate::error::{Result, SqlError, SqlState};
 use crate::semantics::Semantics;
 use crate::types::{Category, SqlType, TypeSpec};
+
+/// The stand-in for a date beyond the range of timestamps. No zone's offset brings it back.
+const AFTER_ALL_TIMESTAMPS: SqlTimestamp = SqlTimestamp::unchecked(MAX_TIMESTAMP + 2 * DAY as i128);
 
 /// The context in which a cast may be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -326,107 +329,95 @@ fn cast_json(value: &Json, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
     }
 }
 
-/// Casts a date, or an array of dates, for a comparison with timestamps of the type `to`. A date
-/// beyond their range becomes a stand-in between the last of them and `infinity`.
-pub fn date_for_comparison(value: &Datum, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
-    let micros = match value {
-        Datum::Array(dates) => {
+/// Casts a date or a timestamp, or an array of them, for a comparison with values of the type `to`.
+/// The result may be out of range: it then lies between the last of those and `infinity`.
+pub fn time_for_comparison(value: &Datum, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
+    let local = match value {
+        Datum::Array(times) => {
             let element = to.element();
-            return Ok(dates.map(element, |it| date_for_comparison(it, element, fmt))?.into());
+            return Ok(times.map(element, |it| time_for_comparison(it, element, fmt))?.into());
         }
-        Datum::Date(DATE_INFINITY) => TS_INFINITY,
-        Datum::Date(DATE_NEG_INFINITY) => TS_NEG_INFINITY,
-        Datum::Date(days) => {
-            match datetime::check_timestamp(i64::from(*days).saturating_mul(DAY)) {
-                Some(local) if to == SqlType::TimestampTz => from_local(local, fmt),
-                Some(local) => local,
-                None => TS_INFINITY - 1,
-            }
-        }
+        Datum::Date(days) => midnight(*days).unwrap_or(AFTER_ALL_TIMESTAMPS),
+        Datum::Timestamp(time) => *time,
         _ => return Ok(Datum::Null),
     };
-    Ok(if to == SqlType::TimestampTz { Datum::TimestampTz } else { Datum::Timestamp }(micros))
+    Ok(match to {
+        SqlType::TimestampTz => Datum::TimestampTz(from_local(local, fmt).unless_reserved()?),
+        _ => Datum::Timestamp(local),
+    })
 }
 
-/// Applies [`to_local`] or [`from_local`]. PostgreSQL's semantics check the range of the result.
-fn shifted(
-    micros: i64,
-    convert: fn(i64, &FormatSettings) -> i64,
-    fmt: &FormatSettings,
-) -> Result<i64> {
-    let converted = convert(micros, fmt);
-    if fmt.semantics.is_postgres() && micros != TS_INFINITY {
-        datetime::check_supported_timestamp(converted.into())?;
+/// Checks the result of [`to_local`] or [`from_local`]. Only PostgreSQL's semantics refuse one that
+/// is a few hours too early.
+fn shifted(time: SqlTimestamp, fmt: &FormatSettings) -> Result<SqlTimestamp> {
+    match time.is_infinite() || time.micros() < MIN_TIMESTAMP && !fmt.semantics.is_postgres() {
+        true => Ok(time),
+        false => SqlTimestamp::checked(time.micros()),
     }
-    Ok(converted)
 }
 
-fn date_micros(days: i32, fmt: &FormatSettings) -> Result<i64> {
-    if fmt.semantics.is_postgres() {
-        datetime::check_supported_timestamp(i128::from(days) * i128::from(DAY))?;
-    }
+fn midnight(days: i32) -> Result<SqlTimestamp> {
     match days {
-        DATE_INFINITY => Ok(TS_INFINITY),
-        DATE_NEG_INFINITY => Ok(TS_NEG_INFINITY),
-        days => datetime::check_timestamp(i64::from(days).saturating_mul(DAY)).ok_or_else(|| {
+        DATE_INFINITY => Ok(SqlTimestamp::INFINITY),
+        DATE_NEG_INFINITY => Ok(SqlTimestamp::NEG_INFINITY),
+        days => SqlTimestamp::checked(i128::from(days) * i128::from(DAY)).map_err(|_| {
             SqlError::new(SqlState::DATETIME_OVERFLOW, "date out of range for timestamp")
         }),
     }
 }
 
-fn micros_date(micros: i64) -> Datum {
-    Datum::Date(match micros {
-        TS_INFINITY => DATE_INFINITY,
-        TS_NEG_INFINITY => DATE_NEG_INFINITY,
-        micros => i32::try_from(micros.div_euclid(DAY)).unwrap_or(DATE_INFINITY),
+fn date_of(time: SqlTimestamp) -> Datum {
+    Datum::Date(match time {
+        SqlTimestamp::INFINITY => DATE_INFINITY,
+        SqlTimestamp::NEG_INFINITY => DATE_NEG_INFINITY,
+        time => i32::try_from(time.day_and_time().0).unwrap_or(DATE_INFINITY),
     })
 }
 
-/// Converts a UTC instant to local time in the session's zone.
-pub fn to_local(micros: i64, fmt: &FormatSettings) -> i64 {
-    match micros {
-        TS_INFINITY | TS_NEG_INFINITY => micros,
-        m => m.saturating_add(i64::from(datetime::offset_seconds(&fmt.zone, m)) * SECOND),
+/// Converts a UTC instant to local time in the session's zone. The result may be out of range.
+pub fn to_local(time: SqlTimestamp, fmt: &FormatSettings) -> SqlTimestamp {
+    match time.is_infinite() {
+        true => time,
+        false => SqlTimestamp::unchecked(datetime::utc_to_local(&fmt.zone, time.micros())),
     }
 }
 
-/// Converts a local time in the session's zone to a UTC instant.
-pub fn from_local(micros: i64, fmt: &FormatSettings) -> i64 {
-    match micros {
-        TS_INFINITY | TS_NEG_INFINITY => micros,
-        m => datetime::local_to_utc(&fmt.zone, m),
+/// Converts a local time in the session's zone to a UTC instant. The result may be out of range.
+pub fn from_local(time: SqlTimestamp, fmt: &FormatSettings) -> SqlTimestamp {
+    match time.is_infinite() {
+        true => time,
+        false => SqlTimestamp::unchecked(datetime::local_to_utc(&fmt.zone, time.micros())),
     }
 }
 
 fn cast_time(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
     use SqlType as T;
     Ok(match (value, to) {
-        (Datum::Date(d), T::Timestamp) => Datum::Timestamp(date_micros(*d, fmt)?),
+        (Datum::Date(d), T::Timestamp) => Datum::Timestamp(midnight(*d)?),
         (Datum::Date(d), T::TimestampTz) => {
-            Datum::TimestampTz(shifted(date_micros(*d, fmt)?, from_local, fmt)?)
+            Datum::TimestampTz(shifted(from_local(midnight(*d)?, fmt), fmt)?)
         }
-        (Datum::Timestamp(m), T::TimestampTz) => Datum::TimestampTz(shifted(*m, from_local, fmt)?),
-        (Datum::TimestampTz(m), T::Timestamp) => Datum::Timestamp(shifted(*m, to_local, fmt)?),
-        (Datum::Timestamp(m), T::Date) => micros_date(*m),
-        (Datum::TimestampTz(m), T::Date) => micros_date(to_local(*m, fmt)),
-        (
-            Datum::Timestamp(TS_INFINITY | TS_NEG_INFINITY)
-            | Datum::TimestampTz(TS_INFINITY | TS_NEG_INFINITY),
-            T::Time | T::TimeTz,
-        ) => Datum::Null,
-        (Datum::TimestampTz(m), T::TimeTz) => Datum::TimeTz(
-            to_local(*m, fmt).rem_euclid(DAY),
-            datetime::offset_seconds(&fmt.zone, *m),
+        (Datum::Timestamp(t), T::TimestampTz) => {
+            Datum::TimestampTz(shifted(from_local(*t, fmt), fmt)?)
+        }
+        (Datum::TimestampTz(t), T::Timestamp) => Datum::Timestamp(shifted(to_local(*t, fmt), fmt)?),
+        (Datum::Timestamp(t), T::Date) => date_of(*t),
+        (Datum::TimestampTz(t), T::Date) => date_of(to_local(*t, fmt)),
+        (Datum::Timestamp(t) | Datum::TimestampTz(t), T::Time | T::TimeTz) if t.is_infinite() => {
+            Datum::Null
+        }
+        (Datum::TimestampTz(t), T::TimeTz) => Datum::TimeTz(
+            to_local(*t, fmt).day_and_time().1,
+            datetime::offset_seconds(&fmt.zone, t.micros()),
         ),
         (Datum::Time(time), T::TimeTz) => {
-            let today = from_local(fmt.local_now().div_euclid(DAY) * DAY + time, fmt);
+            let local = fmt.local_now().div_euclid(DAY) * DAY + time;
+            let today = datetime::local_to_utc(&fmt.zone, local.into());
             Datum::TimeTz(*time, datetime::offset_seconds(&fmt.zone, today))
         }
         (Datum::TimeTz(time, _), T::Time) => Datum::Time(*time),
-        (Datum::Timestamp(m), T::Time) => Datum::Time(Civil::from_micros(*m).micros),
-        (Datum::TimestampTz(m), T::Time) => {
-            Datum::Time(Civil::from_micros(to_local(*m, fmt)).micros)
-        }
+        (Datum::Timestamp(t), T::Time) => Datum::Time(t.day_and_time().1),
+        (Datum::TimestampTz(t), T::Time) => Datum::Time(to_local(*t, fmt).day_and_time().1),
         (Datum::Time(m), T::Interval) => {
             Datum::Interval(Interval { micros: *m, ..Interval::default() })
         }
@@ -479,19 +470,21 @@ pub fn apply_typmod(value: Datum, spec: TypeSpec, explicit: bool) -> Result<Datu
 }
 
 /// Rounds a time to `digits` fractional digits. Ties round away from zero, which for PostgreSQL's
-/// timestamps is the year 2000.
+/// timestamps is the year 2000. As there, the last timestamps round up to the end of the range.
 fn round_fraction(value: Datum, digits: u32) -> Result<Datum> {
     let unit = SECOND / 10i64.pow(digits);
     let round = |micros: i64| Some(micros.checked_add(micros.signum() * unit / 2)? / unit * unit);
-    let zero = i64::from(PG_EPOCH_DAYS) * DAY;
-    let timestamp = |micros: i64| match micros {
-        TS_INFINITY | TS_NEG_INFINITY => Some(micros),
-        _ => datetime::check_timestamp(round(micros.checked_sub(zero)?)?.checked_add(zero)?),
+    let timestamp = |time: SqlTimestamp| {
+        let is_early = time.micros() < i128::from(i64::from(PG_EPOCH_DAYS) * DAY);
+        let raised = time.micros() + i128::from((unit - i64::from(is_early)) / 2);
+        let rounded = raised - i128::from(civil::div_rem(raised, unit).1);
+        let is_in_range = (MIN_TIMESTAMP..=MAX_TIMESTAMP).contains(&rounded);
+        is_in_range.then_some(SqlTimestamp::unchecked(rounded))
     };
     let rounded = match value {
         Datum::Time(micros) => round(micros).map(Datum::Time),
-        Datum::Timestamp(micros) => timestamp(micros).map(Datum::Timestamp),
-        Datum::TimestampTz(micros) => timestamp(micros).map(Datum::TimestampTz),
+        Datum::Timestamp(time) if !time.is_infinite() => timestamp(time).map(Datum::Timestamp),
+        Datum::TimestampTz(time) if !time.is_infinite() => timestamp(time).map(Datum::TimestampTz),
         Datum::TimeTz(micros, offset) => round(micros).map(|it| Datum::TimeTz(it, offset)),
         other => Some(other),
     };

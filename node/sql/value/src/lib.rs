@@ -20,8 +20,9 @@ mod types;
 
 pub use datum::{
     ArrayValue, DateOrder, Datum, Decimal, Dimension, Fields, FiniteDecimal, FormatSettings, Inet,
-    Interval, Json, Record, RelationNames, Row, RowMap, RowSet, bits, civil, datetime, interval,
-    json, numeric_overflow, parse_bool, parse_escaped, parse_hex, pow10, push_hex,
+    Interval, Json, Record, RelationNames, Row, RowMap, RowSet, SqlTimestamp, bits, civil,
+    datetime, interval, json, numeric_overflow, parse_bool, parse_escaped, parse_hex, pow10,
+    push_hex,
 };
 pub use error::{ErrorFields, ErrorReport, Result, Retry, SqlError, SqlState};
 pub use semantics::Semantics;

@@ -184,7 +184,9 @@ fn json(value: &Datum, column: &Column, format: &FormatSettings) -> Value {
         Datum::Null => Value::Null,
         Datum::Int(number) => (*number).into(),
         Datum::Float(number) => (*number).into(),
-        Datum::Timestamp(micros) | Datum::TimestampTz(micros) => (micros / 1000).into(),
+        Datum::Timestamp(time) | Datum::TimestampTz(time) => {
+            (time.to_i64().unwrap_or(i64::MAX) / 1000).into()
+        }
         Datum::Interval(it) => (f64::from(it.days) * 86_400.0 + it.micros as f64 / 1e6).into(),
         other => other.to_text(column.ty, format).into(),
     }

@@ -182,7 +182,7 @@ fn records() -> Vec<Form> {
         .concat()
 }
 
-/// The values and keys of the types of 0.2, and the keys of arrays and `jsonb`.
+/// The values and keys of the types and timestamps of 0.2, and the keys of arrays and `jsonb`.
 fn values() -> Vec<Form> {
     let samples = [
         (SqlType::TimeTz, "12:34:56.789-02:30"),
@@ -204,6 +204,15 @@ fn values() -> Vec<Form> {
             let mut key = Vec::new();
             encode_key_datum(&mut key, &value, false);
             forms.push(Form::bytes(format!("key of {}", ty.pg_name()), key));
+        }
+    }
+    for ty in [SqlType::Timestamp, SqlType::TimestampTz] {
+        let value = Datum::decode_text(ty, "294276-12-31 23:59:59.999999", &settings).unwrap();
+        forms.push(Form::bytes(format!("value of a wide {}", ty.pg_name()), encode_datum(&value)));
+        for (order, descending) in [("ascending", false), ("descending", true)] {
+            let mut key = Vec::new();
+            encode_key_datum(&mut key, &value, descending);
+            forms.push(Form::bytes(format!("{order} key of a wide {}", ty.pg_name()), key));
         }
     }
     let values = vec![Datum::Int(1), Datum::Null, Datum::text("a")];

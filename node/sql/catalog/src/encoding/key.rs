@@ -2,7 +2,7 @@
 
 use crdb_keys::encoding as prim;
 use crdb_value::civil::SECOND;
-use crdb_value::{Datum, Json, Result, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, Json, Result, SqlError, SqlState, SqlTimestamp, SqlType};
 
 use super::decimal;
 
@@ -11,6 +11,9 @@ const DECIMAL_DESC: u8 = 0x19;
 const INTERVAL_ASC: u8 = 0x1a;
 const INTERVAL_DESC: u8 = 0x1b;
 const INTERVAL_BYTES: usize = 16;
+/// The byte that continues the key of [`SqlTimestamp::RESERVED_MICROS`] as that of a later time. No
+/// column may begin with it. Written from `Version::V0_2` on.
+const WIDE_TIMESTAMP_MARK: u8 = 0xfe;
 
 /// Whether a type can be used in a key.
 pub fn is_key_type(ty: SqlType) -> bool {
@@ -50,9 +53,15 @@ pub fn encode_key_datum(out: &mut Vec<u8>, value: &Datum, descending: bool) {
         Datum::Null if descending => prim::encode_null_desc(out),
         Datum::Null => prim::encode_null_asc(out),
         Datum::Bool(v) => int(out, i64::from(*v)),
-        Datum::Int(v) | Datum::Time(v) | Datum::Timestamp(v) | Datum::TimestampTz(v) => {
-            int(out, *v)
-        }
+        Datum::Int(v) | Datum::Time(v) => int(out, *v),
+        Datum::Timestamp(v) | Datum::TimestampTz(v) => match v.to_i64() {
+            Some(micros) => int(out, micros),
+            None => {
+                int(out, SqlTimestamp::RESERVED_MICROS);
+                out.push(WIDE_TIMESTAMP_MARK);
+                int(out, wide_offset(*v));
+            }
+        },
         Datum::Oid(v) => int(out, i64::from(*v)),
         Datum::Date(v) => int(out, i64::from(*v)),
         Datum::Float(v) if descending => prim::encode_float_desc(out, *v),
@@ -84,6 +93,17 @@ pub fn encode_key_datum(out: &mut Vec<u8>, value: &Datum, descending: bool) {
             bytes(out, &parts);
         }
     }
+}
+
+/// Returns what the wide forms store of a timestamp: its microseconds beyond the 64-bit form.
+pub(super) fn wide_offset(time: SqlTimestamp) -> i64 {
+    i64::try_from(time.micros() - i128::from(i64::MAX)).unwrap_or(i64::MAX)
+}
+
+/// Returns the timestamp with a [`wide_offset`].
+pub(super) fn wide_timestamp(offset: i64) -> Result<SqlTimestamp> {
+    let offset = u64::try_from(offset).map_err(corrupt)?;
+    Ok(SqlTimestamp::unchecked(i128::from(i64::MAX) + i128::from(offset)))
 }
 
 /// Appends bytes that sort as a value with several parts does.
@@ -160,16 +180,13 @@ pub(super) fn decode_key_datum(input: &mut &[u8], ty: SqlType, descending: bool)
     if prim::decode_null(input) {
         return Ok(Datum::Null);
     }
-    let mut int = || {
-        if descending { prim::decode_int_desc(input) } else { prim::decode_int_asc(input) }
-            .map_err(corrupt)
-    };
+    let mut int = || decode_int(input, descending);
     Ok(match ty {
         SqlType::Bool => Datum::Bool(int()? != 0),
         SqlType::Int2 | SqlType::Int4 | SqlType::Int8 => Datum::Int(int()?),
         SqlType::Time => Datum::Time(int()?),
-        SqlType::Timestamp => Datum::Timestamp(int()?),
-        SqlType::TimestampTz => Datum::TimestampTz(int()?),
+        SqlType::Timestamp => Datum::Timestamp(decode_timestamp(input, descending)?),
+        SqlType::TimestampTz => Datum::TimestampTz(decode_timestamp(input, descending)?),
         SqlType::Oid
         | SqlType::Regclass
         | SqlType::Regproc
@@ -224,6 +241,22 @@ pub(super) fn decode_key_datum(input: &mut &[u8], ty: SqlType, descending: bool)
             return Err(corrupt(format!("type {ty} in a key")));
         }
     })
+}
+
+fn decode_int(input: &mut &[u8], descending: bool) -> Result<i64> {
+    if descending { prim::decode_int_desc(input) } else { prim::decode_int_asc(input) }
+        .map_err(corrupt)
+}
+
+fn decode_timestamp(input: &mut &[u8], descending: bool) -> Result<SqlTimestamp> {
+    let micros = decode_int(input, descending)?;
+    match input.strip_prefix(&[WIDE_TIMESTAMP_MARK]) {
+        Some(rest) if micros == SqlTimestamp::RESERVED_MICROS => {
+            *input = rest;
+            wide_timestamp(decode_int(input, descending)?)
+        }
+        _ => Ok(micros.into()),
+    }
 }
 
 fn decode_bytes(input: &mut &[u8], descending: bool) -> Result<Vec<u8>> {

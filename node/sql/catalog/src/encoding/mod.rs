@@ -8,7 +8,8 @@
 //!
 //! Invariants:
 //! 1. Keys sort like the values of their columns, NULL first (last if descending), and no key of a
-//!    table is a prefix of another.
+//!    table is a prefix of another. The one exception to the order is the reserved timestamp, which
+//!    no statement can make: see [`crdb_value::SqlTimestamp::RESERVED_MICROS`].
 //! 2. Encoding and decoding round-trip. A corrupt value is an error, never a panic.
 
 mod columns;

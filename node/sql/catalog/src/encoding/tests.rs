@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdb_value::civil::{MAX_DATE, MIN_DATE};
-use crdb_value::{Datum, Decimal, Interval, SqlType, TypeSpec};
+use crdb_value::{Datum, Decimal, Interval, SqlTimestamp, SqlType, TypeSpec};
 use proptest::prelude::*;
 
 use super::key::{decode_key_datum, encode_key_datum, is_composite};
@@ -29,6 +29,12 @@ fn key_values() -> impl Strategy<Value = (SqlType, Vec<Datum>)> {
     let interval = (-50i32..50, -1000i32..1000, -100_000_000_000i64..100_000_000_000)
         .prop_map(|(months, days, micros)| Datum::Interval(Interval { months, days, micros }));
     let text = prop_oneof!["[a-c\u{0}]{0,4}", "\\PC{0,6}"].prop_map(|s: String| Datum::text(s));
+    let timestamp = prop_oneof![
+        any::<i64>().prop_map(SqlTimestamp::from),
+        prop::sample::select(vec![i64::MIN, i64::MAX - 2, i64::MAX]).prop_map(SqlTimestamp::from),
+        prop_oneof![0i64..300, 0i64..900_000_000_000_000]
+            .prop_map(|it| SqlTimestamp::unchecked(i128::from(i64::MAX) + i128::from(it))),
+    ];
     prop_oneof![
         many(SqlType::Bool, any::<bool>().prop_map(Datum::Bool).boxed()),
         many(SqlType::Int8, prop_oneof![any::<i64>(), -300i64..300].prop_map(Datum::Int).boxed()),
@@ -42,7 +48,7 @@ fn key_values() -> impl Strategy<Value = (SqlType, Vec<Datum>)> {
                 .boxed()
         ),
         many(SqlType::Date, any::<i32>().prop_map(Datum::Date).boxed()),
-        many(SqlType::TimestampTz, any::<i64>().prop_map(Datum::TimestampTz).boxed()),
+        many(SqlType::TimestampTz, timestamp.prop_map(Datum::TimestampTz).boxed()),
         many(SqlType::Interval, interval.boxed()),
         many(SqlType::Uuid, any::<[u8; 16]>().prop_map(Datum::Uuid).boxed()),
         many(SqlType::Oid, any::<u32>().prop_map(Datum::Oid).boxed()),
@@ -168,7 +174,7 @@ proptest! {
             let dates = MIN_DATE..=MAX_DATE;
             let out_of_range = matches!(value, Datum::Date(d) if !dates.contains(d))
                 || matches!(value, Datum::TimestampTz(t)
-                    if *t < -200_000_000_000_000_000 || *t > 9_000_000_000_000_000_000);
+                    if !t.is_infinite() && SqlTimestamp::checked(t.micros()).is_err());
             let nul = matches!(value, Datum::Text(s) if s.contains('\0'));
             if out_of_range || nul {
                 continue;
@@ -179,6 +185,24 @@ proptest! {
             let read = Datum::decode_binary(ty, &bytes, &settings).unwrap();
             prop_assert_eq!(&read, value);
             prop_assert_eq!(read.to_text(ty, &settings), value.to_text(ty, &settings));
+        }
+    }
+}
+
+#[test]
+fn a_timestamp_of_64_bits_keeps_the_forms_of_an_integer() {
+    for micros in [i64::MIN, -1, i64::MAX - 2, SqlTimestamp::RESERVED_MICROS, i64::MAX] {
+        let (time, int) = (Datum::Timestamp(micros.into()), Datum::Int(micros));
+        assert_eq!(super::encode_datum(&time)[1..], super::encode_datum(&int)[1..]);
+        for descending in [false, true] {
+            let (mut key, mut expected) = (Vec::new(), Vec::new());
+            encode_key_datum(&mut key, &time, descending);
+            encode_key_datum(&mut expected, &int, descending);
+            assert_eq!(key, expected);
+            encode_key_datum(&mut key, &Datum::Null, descending);
+            let mut rest = key.as_slice();
+            assert_eq!(decode_key_datum(&mut rest, SqlType::Timestamp, descending).unwrap(), time);
+            assert_eq!(rest.len(), 1);
         }
     }
 }

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use crdb_value::enums::FIRST_ENUM_OID;
 use crdb_value::{
-    ArrayValue, Datum, Decimal, Dimension, Fields, Inet, Interval, Record, Result, SqlType, bits,
-    json,
+    ArrayValue, Datum, Decimal, Dimension, Fields, Inet, Interval, Record, Result, SqlTimestamp,
+    SqlType, bits, json,
 };
 
-use super::key::corrupt;
+use super::key::{corrupt, wide_offset, wide_timestamp};
 
 const FALSE: u8 = 1;
 const TRUE: u8 = 2;
@@ -41,6 +41,10 @@ const INET: u8 = 21;
 const BITS: u8 = 22;
 /// The dimensions of the array that follows. Written from `Version::V0_2` on.
 const SHAPE: u8 = 23;
+/// A `timestamp` that is too late for the 64-bit form. Written from `Version::V0_2` on.
+const WIDE_TIMESTAMP: u8 = 24;
+/// A `timestamptz` that is too late for the 64-bit form. Written from `Version::V0_2` on.
+const WIDE_TIMESTAMPTZ: u8 = 25;
 /// A value of a composite type: its OID, the number of fields, and the fields. Written from
 /// `Version::V0_2` on.
 const COMPOSITE: u8 = 32;
@@ -145,8 +149,8 @@ pub fn put_datum(out: &mut Vec<u8>, value: &Datum) {
         }
         Datum::Date(v) => put_tagged_integer(out, DATE, i64::from(*v)),
         Datum::Time(v) => put_tagged_integer(out, TIME, *v),
-        Datum::Timestamp(v) => put_tagged_integer(out, TIMESTAMP, *v),
-        Datum::TimestampTz(v) => put_tagged_integer(out, TIMESTAMPTZ, *v),
+        Datum::Timestamp(v) => put_timestamp(out, [TIMESTAMP, WIDE_TIMESTAMP], *v),
+        Datum::TimestampTz(v) => put_timestamp(out, [TIMESTAMPTZ, WIDE_TIMESTAMPTZ], *v),
         Datum::Interval(v) => {
             out.push(INTERVAL);
             put_signed(out, i64::from(v.months));
@@ -194,6 +198,13 @@ pub fn put_datum(out: &mut Vec<u8>, value: &Datum) {
 fn put_tagged_integer(out: &mut Vec<u8>, tag: u8, value: i64) {
     out.push(tag);
     put_signed(out, value);
+}
+
+fn put_timestamp(out: &mut Vec<u8>, [tag, wide_tag]: [u8; 2], time: SqlTimestamp) {
+    match time.to_i64() {
+        Some(micros) => put_tagged_integer(out, tag, micros),
+        None => put_tagged_integer(out, wide_tag, wide_offset(time)),
+    }
 }
 
 fn put_array(out: &mut Vec<u8>, array: &ArrayValue) {
@@ -252,7 +263,12 @@ fn take_composite(input: &mut &[u8], depth: usize) -> Result<Datum> {
 /// Whether nodes before `Version::V0_2` can decode a value.
 pub fn is_released_value(value: &Datum) -> bool {
     match value {
-        Datum::Array(array) => array.shape().is_none() && !array.elem.is_new_in_0_2(),
+        Datum::Array(array) if array.shape().is_some() || array.elem.is_new_in_0_2() => false,
+        Datum::Array(array) => {
+            !matches!(array.elem, SqlType::Timestamp | SqlType::TimestampTz)
+                || array.items.iter().all(is_released_value)
+        }
+        Datum::Timestamp(time) | Datum::TimestampTz(time) => time.to_i64().is_some(),
         Datum::TimeTz(..) | Datum::JsonText(_) | Datum::Inet(_) | Datum::Bits(_) => false,
         _ => true,
     }
@@ -286,8 +302,10 @@ fn take_nested(input: &mut &[u8], depth: usize) -> Result<Datum> {
         BYTES => Datum::Bytes(Arc::from(take_bytes(input)?)),
         DATE => Datum::Date(i32::try_from(take_signed(input)?).map_err(corrupt)?),
         TIME => Datum::Time(take_signed(input)?),
-        TIMESTAMP => Datum::Timestamp(take_signed(input)?),
-        TIMESTAMPTZ => Datum::TimestampTz(take_signed(input)?),
+        TIMESTAMP => Datum::Timestamp(take_signed(input)?.into()),
+        TIMESTAMPTZ => Datum::TimestampTz(take_signed(input)?.into()),
+        WIDE_TIMESTAMP => Datum::Timestamp(wide_timestamp(take_signed(input)?)?),
+        WIDE_TIMESTAMPTZ => Datum::TimestampTz(wide_timestamp(take_signed(input)?)?),
         INTERVAL => Datum::Interval(Interval {
             months: i32::try_from(take_signed(input)?).map_err(corrupt)?,
             days: i32::try_from(take_signed(input)?).map_err(corrupt)?,

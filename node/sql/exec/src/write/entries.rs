@@ -70,6 +70,7 @@ pub(super) fn index_entry(
     }
     let computed: Vec<Datum> =
         index.expressions.iter().map(|e| e.eval(&eval, row)).collect::<Result<_>>()?;
+    ctx.check_released(&computed)?;
     let is_partitioned = !index.partitions.ordinals.is_empty();
     let partition =
         is_partitioned.then(|| index.partitions.ordinal(&encode_row_key(table, row))).flatten();

@@ -11,7 +11,7 @@ use crdb_sql_catalog::encoding::{
 };
 use crdb_sql_expr::{Expr, eval_all};
 use crdb_sql_plan::physical::{AlterationRules, RowConversion, TableRules};
-use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
+use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState, SqlTimestamp};
 
 use super::computed::compute_columns;
 use super::unique::unique_violation;
@@ -64,11 +64,18 @@ pub(super) fn duplicate_key_error(
 impl ExecCtx<'_> {
     /// Encodes the value of a row to be written, which all nodes must be able to decode.
     pub(super) fn row_value(&self, table: &TableDesc, key: &Key, row: &[Datum]) -> Result<Bytes> {
-        if !row.iter().all(is_released_value) {
-            let what = "arrays with other bounds or dimensions";
-            self.info.node.check_version(Version::V0_2, what)?;
-        }
+        self.check_released(row)?;
         checked_row_value(self.limits, table, key, row, &self.info.env.format)
+    }
+
+    /// Fails if a node of the cluster may be unable to decode one of the values.
+    pub(super) fn check_released(&self, values: &[Datum]) -> Result<()> {
+        let Some(new) = values.iter().find(|it| !is_released_value(it)) else { return Ok(()) };
+        let what = match new.has_timestamp(SqlTimestamp::is_new_in_0_2) {
+            true => "timestamps after 294247-01-09",
+            false => "arrays with other bounds or dimensions",
+        };
+        self.info.node.check_version(Version::V0_2, what)
     }
 
     /// Encodes the key of a row to be written, and checks that a partition accepts the row.

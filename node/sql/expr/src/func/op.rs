@@ -277,7 +277,7 @@ fn resolve_datetime_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         ("-", S::Timestamp, S::Date) | ("-", S::Date, S::Timestamp) => {
             make(S::Timestamp, S::Timestamp, S::Interval, minus_instant)
         }
-        ("+", S::Date, S::Time) => make(l, r, S::Timestamp, time::on_date),
+        ("+", S::Date, S::Time) => make(l, r, S::Timestamp, |_, l, r| time::on_date(l, r)),
         ("*", S::Interval, r) if r.is_number() => make(l, S::Float8, S::Interval, scale_interval),
         ("*", l, S::Interval) if l.is_number() => make(S::Float8, r, S::Interval, scale_interval),
         ("/", S::Interval, r) if r.is_number() => {

@@ -55,7 +55,10 @@ fn numbers(ty: S) -> Vec<Datum> {
 
 fn times(ty: S) -> Vec<Datum> {
     let (first, end) = (crdb_value::civil::MIN_TIMESTAMP, crdb_value::civil::MAX_TIMESTAMP);
-    let micros = [i64::MIN, first, -1, 0, 1_704_067_200_000_000, end - 1, i64::MAX];
+    let time = crdb_value::SqlTimestamp::unchecked;
+    let [first, before, epoch, recent, last] =
+        [first, -1, 0, 1_704_067_200_000_000, end - 1].map(time);
+    let micros = [i64::MIN.into(), first, before, epoch, recent, last, i64::MAX.into()];
     match ty {
         S::Date => {
             let (low, high) = (crdb_value::civil::MIN_DATE, crdb_value::civil::MAX_DATE);

@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 
 use crdb_format::{Mode, Number, Zone};
-use crdb_value::cast::{apply_typmod, from_local};
+use crdb_value::cast::apply_typmod;
 use crdb_value::civil::{Civil, SECOND};
-use crdb_value::{Datum, Decimal, Result, SqlType as S, TypeSpec, datetime};
+use crdb_value::{Datum, Decimal, Result, SqlTimestamp, SqlType as S, TypeSpec, datetime};
 
 use super::builtin::t::{FLOAT, INT4, INT8, INTERVAL, NUM, REAL, TEXT, TS, TSTZ};
 use super::builtin::{Builtin, check_length, float_at, int_at, str_at, text};
-use super::time::arithmetic::{checked, days_in_micros, is_infinite, micros_at};
+use super::time::arithmetic::{days_in_micros, timestamp_at};
 use super::time::construct::date_of;
 use crate::EvalCtx;
 
@@ -33,17 +33,17 @@ fn with_quoted_separator(template: &str) -> Cow<'_, str> {
 }
 
 pub(super) fn format_time(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let (micros, written, zone) = (micros_at(args, 0), str_at(args, 1), &ctx.env.format.zone);
+    let (time, written, zone) = (timestamp_at(args, 0), str_at(args, 1), &ctx.env.format.zone);
+    let micros = time.micros();
     let read = if ctx.is_postgres() { written.into() } else { with_quoted_separator(written) };
     let template: &str = &read;
     let formatted = match args.first() {
-        _ if is_infinite(micros) || template.is_empty() => return Ok(Datum::Null),
+        _ if time.is_infinite() || template.is_empty() => return Ok(Datum::Null),
         Some(Datum::Interval(interval)) => crdb_format::format_interval(*interval, template),
         Some(Datum::TimestampTz(_)) => {
             let (offset_seconds, name) =
                 (datetime::offset_seconds(zone, micros), datetime::zone_abbreviation(zone, micros));
-            let local =
-                Civil::from_micros(micros.saturating_add(i64::from(offset_seconds) * SECOND));
+            let local = Civil::from_micros(micros + i128::from(i64::from(offset_seconds) * SECOND));
             crdb_format::format_timestamp(
                 local,
                 Some(Zone { offset_seconds, abbreviation: &name }),
@@ -86,12 +86,10 @@ fn to_timestamp(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let parsed = crdb_format::parse_timestamp(str_at(args, 0), str_at(args, 1), Mode::Lenient)?;
     let Civil { year, month, day, micros } = parsed.time;
     let local = days_in_micros(date_of(year, month, day)?) + i128::from(micros);
-    let utc = match (parsed.offset_seconds, i64::try_from(local)) {
-        (Some(offset), _) => local - i128::from(offset) * i128::from(SECOND),
-        (None, Ok(local)) => from_local(local, &ctx.env.format).into(),
-        (None, Err(_)) => local,
-    };
-    let utc = checked(ctx, utc)?;
+    let utc = SqlTimestamp::checked(match parsed.offset_seconds {
+        Some(offset) => local - i128::from(offset) * i128::from(SECOND),
+        None => datetime::local_to_utc(&ctx.env.format.zone, local),
+    })?;
     let digits = parsed.fraction_digits.and_then(|it| it.try_into().ok()).unwrap_or(6);
     apply_typmod(Datum::TimestampTz(utc), TypeSpec::with_fraction(S::TimestampTz, digits), true)
 }

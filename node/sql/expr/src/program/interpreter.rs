@@ -1,7 +1,7 @@
 //! The execution of scan programs on a replica.
 
 use bytes::Bytes;
-use crdb_sql_catalog::encoding::{ColumnDecoder, KeyField, project_value};
+use crdb_sql_catalog::encoding::{ColumnDecoder, KeyField, is_released_value, project_value};
 use crdb_storage::evaluate::{ProcessedRow, ScanInterpreter, ScanProgram};
 use crdb_value::{Datum, Result, Row, RowMap, SqlError, SqlType};
 use prost::Message as _;
@@ -210,6 +210,11 @@ impl Grouping {
                 (_, Some(argument)) => Some(argument.eval(eval, row)?),
                 (_, None) => Some(Datum::Null),
             });
+        }
+        // The gateway may be of a release that cannot decode the timestamp of a late date.
+        let is_new = |it: &Datum| matches!(it, Datum::Timestamp(_)) && !is_released_value(it);
+        if self.inputs.iter().flatten().any(is_new) {
+            return Err(SqlError::unsupported("aggregating a late timestamp on a replica"));
         }
         if group.states.is_empty() {
             // Only the final result depends on the types.

@@ -144,7 +144,7 @@ fn is_pushable_within(expr: &Expr, depth: usize) -> bool {
         }
         Expr::Cast { from, to, semantics, .. } => {
             // The replica makes a plain cast, and so leaves a date beyond the range to the gateway.
-            (!semantics.is_postgres() || expr.is_compared_date()) && is_pushable_cast(*from, *to)
+            (!semantics.is_postgres() || expr.is_compared_time()) && is_pushable_cast(*from, *to)
         }
         Expr::Column(_)
         | Expr::Compare(..)

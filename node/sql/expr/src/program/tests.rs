@@ -77,8 +77,8 @@ fn no_operation_panics_on_operands_of_the_wrong_type() {
         Datum::Interval(Interval { months: i32::MIN, days: i32::MIN, micros: i64::MIN }),
     ];
     for extreme in [i64::MIN, i64::MIN + 1, i64::MAX - 1] {
-        let kinds = [Datum::Int, Datum::Time, Datum::Timestamp, Datum::TimestampTz];
-        values.extend(kinds.map(|kind| kind(extreme)));
+        values.extend([Datum::Int, Datum::Time].map(|kind| kind(extreme)));
+        values.extend([Datum::Timestamp, Datum::TimestampTz].map(|kind| kind(extreme.into())));
     }
     let column = |at| Box::new(Expr::Column(at));
     let mut exprs: Vec<Expr> =

@@ -4,7 +4,7 @@ use crdb_sql_expr::CmpOp;
 use crdb_sql_expr::func::{BinaryFn, op};
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
-use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Result, Semantics, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::collate::{SortKeys, ordered};
@@ -70,13 +70,16 @@ impl Analyzer<'_> {
     }
 
     /// Completes an operand of a comparison that was coerced from one type to another. As in
-    /// PostgreSQL, a date can then be compared with a timestamp although it is later than all.
+    /// PostgreSQL, a date or a local time can then be compared although it is out of range.
     pub(super) fn compared(&self, mut operand: Raw, (from, to): (SqlType, SqlType)) -> Raw {
-        if let Raw::Cast { semantics, .. } = &mut operand
-            && from.element() == SqlType::Date
-            && matches!(to.element(), SqlType::Timestamp | SqlType::TimestampTz)
-        {
-            *semantics = self.semantics();
+        use SqlType::{Date, Timestamp, TimestampTz};
+        if let Raw::Cast { semantics, .. } = &mut operand {
+            match (from.element(), to.element()) {
+                (Date, Timestamp | TimestampTz) => *semantics = self.semantics(),
+                // This comparison fails in no dialect.
+                (Timestamp, TimestampTz) => *semantics = Semantics::Postgres,
+                _ => {}
+            }
         }
         operand
     }
@@ -318,7 +321,8 @@ impl Analyzer<'_> {
         for item in items {
             let (from, item) = (item.ty(), self.coerce(item, to, CastContext::Assignment)?);
             // Two dates beyond the range of timestamps would be equal.
-            list.push(if from == others { item } else { self.compared(item, (from, ty)) });
+            let are_dates = from == others && from == SqlType::Date;
+            list.push(if are_dates { item } else { self.compared(item, (from, ty)) });
         }
         Ok(Raw::InList { expr: Box::new(expr), list, negated })
     }

@@ -284,7 +284,9 @@ impl Builder<'_> {
             )),
             _ => error,
         })?;
-        lower(value)?.eval(&EvalCtx::new(self.info.env), &[])
+        let value = lower(value)?.eval(&EvalCtx::new(self.info.env), &[])?;
+        analyzer.is_new_definition = true;
+        analyzer.gate_timestamp(&value).map(|()| value)
     }
 }
 

@@ -8,7 +8,7 @@ use crdb_sql_catalog::VirtualDesc;
 use crdb_sqlfront::ast::{self, Visitor};
 use crdb_value::datetime::is_zone_abbreviation;
 use crdb_value::system_names::CRDB_INTERNAL;
-use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlTimestamp, SqlType};
 
 use super::Analyzer;
 use super::raw::{Raw, Typed};
@@ -155,17 +155,30 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Gates an array literal with bounds or several dimensions, and a time literal that ends in
-    /// the abbreviation of a zone.
+    /// Gates an array literal with bounds or several dimensions, and a time literal that is
+    /// late or ends in the abbreviation of a zone.
     pub(super) fn gate_literal(&self, value: &Typed, to: SqlType) -> Result<()> {
         let Some(text) = literal(value).filter(|_| self.is_new_definition) else { return Ok(()) };
         if matches!(to, SqlType::Array(_)) && has_shape(text) {
             self.gate("an array with other bounds or dimensions")?;
         }
         let element = to.element();
+        if matches!(element, SqlType::TimestampTz | SqlType::Timestamp)
+            && let Ok(time) = Datum::decode_text(to, text, &self.format())
+        {
+            self.gate_timestamp(&time)?;
+        }
         let is_time = matches!(element, SqlType::TimestampTz | SqlType::Timestamp | SqlType::Date);
         match is_time && text.split(|c: char| !c.is_ascii_alphabetic()).any(is_zone_abbreviation) {
             true => self.gate("the abbreviation of a time zone"),
+            false => Ok(()),
+        }
+    }
+
+    /// Gates a timestamp that is beyond the range of 0.1-10.
+    pub(super) fn gate_timestamp(&self, value: &Datum) -> Result<()> {
+        match value.has_timestamp(SqlTimestamp::is_new_in_0_2) {
+            true => self.gate("a timestamp after 294247-01-09"),
             false => Ok(()),
         }
     }

@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use crdb_sql_expr::func::{Builtin, superseded_by};
 use crdb_sql_expr::{CmpOp, EvalCtx, Expr, FuncRef};
 use crdb_value::cast::{cast, to_local};
-use crdb_value::{Datum, Decimal, Result, SqlType};
+use crdb_value::{Datum, Decimal, Result, SqlTimestamp, SqlType};
 
 use super::padding::is_stripped;
 use super::prefix::required_prefix;
 
 /// The maximum number of OR branches that a row comparison is recognized in.
 const BRANCHES: usize = 64;
-const DAY_MICROS: i64 = 86_400_000_000;
+const DAY_MICROS: i128 = 86_400_000_000;
 
 /// A key column as an expression over the table's row, and whether it is descending.
 pub(super) type KeyExpr = (Expr, bool);
@@ -223,22 +223,22 @@ fn inclusive_bounds(op: CmpOp, convert: impl Fn(CmpOp) -> Expr) -> Vec<(CmpOp, E
 
 /// Returns the local times that can compare as equal to a timestamp, in ascending order. They
 /// differ only near a change of the zone's offset.
-fn local_times(ctx: &EvalCtx<'_>, value: &Datum) -> Option<[i64; 3]> {
-    let micros = match value {
-        Datum::Timestamp(micros) => return Some([*micros; 3]),
-        Datum::TimestampTz(micros @ (i64::MIN | i64::MAX)) => return Some([*micros; 3]),
-        Datum::TimestampTz(micros) => *micros,
+fn local_times(ctx: &EvalCtx<'_>, value: &Datum) -> Option<[SqlTimestamp; 3]> {
+    let time = match value {
+        Datum::TimestampTz(time) if !time.is_infinite() => *time,
+        Datum::Timestamp(time) | Datum::TimestampTz(time) => return Some([*time; 3]),
         _ => return None,
     };
+    let moved = |time: SqlTimestamp, by: i128| SqlTimestamp::unchecked(time.micros() + by);
     let mut times = [-DAY_MICROS, 0, DAY_MICROS]
-        .map(|by| to_local(micros.saturating_add(by), &ctx.env.format).saturating_sub(by));
+        .map(|by| moved(to_local(moved(time, by), &ctx.env.format), -by));
     times.sort_unstable();
     Some(times)
 }
 
 /// Converts a local time to the value of a date or timestamp column.
-fn column_value(ctx: &EvalCtx<'_>, micros: i64, is_date: bool) -> Result<Datum> {
-    let time = Datum::Timestamp(micros);
+fn column_value(ctx: &EvalCtx<'_>, time: SqlTimestamp, is_date: bool) -> Result<Datum> {
+    let time = Datum::Timestamp(time);
     match is_date {
         true => cast(&time, SqlType::Timestamp, SqlType::Date, &ctx.env.format),
         false => Ok(time),

@@ -3,8 +3,6 @@
 use std::collections::HashMap;
 
 use crdb_sql_expr::{CmpOp, Env, Expr};
-use crdb_value::civil::DAY;
-use crdb_value::datetime::{TS_INFINITY, TS_NEG_INFINITY};
 use crdb_value::stack::maybe_grow;
 use crdb_value::{Datum, SqlType};
 
@@ -230,21 +228,20 @@ fn on_dates(condition: &Expr) -> Option<Expr> {
     let Expr::Compare(op, a, b) = condition else { return None };
     let (op, date, time) =
         if let Expr::Const(_) = **a { (op.swapped(), b, a) } else { (*op, a, b) };
-    let (Expr::Cast { expr, from: SqlType::Date, to, .. }, Expr::Const(Datum::Timestamp(micros))) =
+    let (Expr::Cast { expr, from: SqlType::Date, to, .. }, Expr::Const(Datum::Timestamp(time))) =
         (&**date, &**time)
     else {
         return None;
     };
+    let (days, micros) = time.day_and_time();
     let op = match op {
-        _ if to.ty != SqlType::Timestamp || [TS_INFINITY, TS_NEG_INFINITY].contains(micros) => {
-            return None;
-        }
-        _ if micros.rem_euclid(DAY) == 0 => op,
+        _ if to.ty != SqlType::Timestamp || time.is_infinite() => return None,
+        _ if micros == 0 => op,
         CmpOp::Lt | CmpOp::LtEq => CmpOp::LtEq,
         CmpOp::Gt | CmpOp::GtEq => CmpOp::Gt,
         CmpOp::Eq | CmpOp::NotEq => return None,
     };
-    let day = Datum::Date(micros.div_euclid(DAY).try_into().ok()?);
+    let day = Datum::Date(days.try_into().ok()?);
     Some(Expr::compare(op, (**expr).clone(), Expr::Const(day)))
 }
 

@@ -6,7 +6,7 @@ use bigdecimal::BigDecimal;
 use bigdecimal::num_bigint::{BigInt, Sign};
 
 use super::civil::{DAY, MAX_DATE, MIN_DATE, PG_EPOCH_DAYS};
-use super::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
+use super::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, SqlTimestamp};
 use super::{
     ArrayValue, Datum, Decimal, Dimension, FormatSettings, Inet, Interval, bits, json, pow10,
 };
@@ -15,7 +15,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::semantics::Semantics;
 use crate::types::SqlType;
 
-const PG_EPOCH_MICROS: i64 = PG_EPOCH_DAYS as i64 * DAY;
+const PG_EPOCH_MICROS: i128 = PG_EPOCH_DAYS as i128 * DAY as i128;
 const IPV4: u8 = 2;
 const IPV6: u8 = 3;
 const NUMERIC_NEG: u16 = 0x4000;
@@ -66,10 +66,12 @@ impl Datum {
             Self::Bits(bits) => {
                 out.extend((bits.len() as u32).to_be_bytes().into_iter().chain(bits::pack(bits)));
             }
-            Self::Timestamp(t) | Self::TimestampTz(t) => match *t {
-                TS_INFINITY | TS_NEG_INFINITY => out.extend(t.to_be_bytes()),
-                t => out.extend(t.saturating_sub(PG_EPOCH_MICROS).to_be_bytes()),
-            },
+            Self::Timestamp(t) | Self::TimestampTz(t) => {
+                // Counted from 2000, only the infinities exceed 64 bits.
+                let infinite = if t.micros() < 0 { i64::MIN } else { i64::MAX };
+                let micros = i64::try_from(t.micros() - PG_EPOCH_MICROS).unwrap_or(infinite);
+                out.extend(micros.to_be_bytes());
+            }
             Self::Interval(i) => {
                 out.extend(i.micros.to_be_bytes());
                 out.extend(i.days.to_be_bytes());
@@ -127,8 +129,8 @@ impl Datum {
                 }
                 Self::Time(micros)
             }
-            SqlType::Timestamp => Self::Timestamp(decode_timestamp(ty, bytes, settings)?),
-            SqlType::TimestampTz => Self::TimestampTz(decode_timestamp(ty, bytes, settings)?),
+            SqlType::Timestamp => Self::Timestamp(decode_timestamp(ty, bytes)?),
+            SqlType::TimestampTz => Self::TimestampTz(decode_timestamp(ty, bytes)?),
             SqlType::Interval => Self::Interval(decode_interval(bytes).ok_or_else(bad)?),
             SqlType::Uuid => Self::Uuid(fixed(bytes).ok_or_else(bad)?),
             SqlType::Jsonb => {
@@ -259,10 +261,10 @@ fn decode_date(bytes: [u8; 4]) -> Result<i32> {
     }
 }
 
-fn decode_timestamp(ty: SqlType, bytes: &[u8], settings: &FormatSettings) -> Result<i64> {
+fn decode_timestamp(ty: SqlType, bytes: &[u8]) -> Result<SqlTimestamp> {
     match i64::from_be_bytes(fixed(bytes).ok_or_else(|| invalid_binary_error(ty))?) {
-        infinite @ (i64::MAX | i64::MIN) => Ok(infinite),
-        micros => settings.timestamp(i128::from(micros) + i128::from(PG_EPOCH_MICROS)),
+        infinite @ (i64::MAX | i64::MIN) => Ok(infinite.into()),
+        micros => SqlTimestamp::checked(i128::from(micros) + PG_EPOCH_MICROS),
     }
 }
 

@@ -15,9 +15,20 @@ pub const MIN_DATE: i32 = -2_440_588;
 /// 5874897-12-31, the last date.
 pub const MAX_DATE: i32 = 2_145_042_905;
 /// 4714-11-24 BC 00:00, the first timestamp.
-pub const MIN_TIMESTAMP: i64 = MIN_DATE as i64 * DAY;
-/// The exclusive upper limit of timestamps: the last midnight that fits, in the year 294247.
-pub const MAX_TIMESTAMP: i64 = 106_751_991 * DAY;
+pub const MIN_TIMESTAMP: i128 = MIN_DATE as i128 * DAY as i128;
+/// 294277-01-01 00:00, the exclusive upper limit of timestamps.
+pub const MAX_TIMESTAMP: i128 = 106_762_940 * DAY as i128;
+
+/// Divides microseconds by a positive `unit`, rounding down. The quotient saturates.
+#[inline]
+pub fn div_rem(micros: i128, unit: i64) -> (i64, i64) {
+    // A division of 128 bits is many times slower.
+    if let Ok(micros) = i64::try_from(micros) {
+        return (micros.div_euclid(unit), micros.rem_euclid(unit));
+    }
+    let narrow = |it: i128| i64::try_from(it).unwrap_or(if it < 0 { i64::MIN } else { i64::MAX });
+    (narrow(micros.div_euclid(unit.into())), narrow(micros.rem_euclid(unit.into())))
+}
 
 /// Converts a date to days since 1970-01-01. Year 0 is 1 BC.
 pub fn days_from_civil(year: i64, month: u32, day: u32) -> i64 {
@@ -68,18 +79,14 @@ pub struct Civil {
 
 impl Civil {
     /// Splits microseconds since 1970-01-01 into calendar fields.
-    pub fn from_micros(micros: i64) -> Self {
-        let (year, month, day) = civil_from_days(micros.div_euclid(DAY));
-        Self { year, month, day, micros: micros.rem_euclid(DAY) }
+    pub fn from_micros(micros: impl Into<i128>) -> Self {
+        let (days, micros) = div_rem(micros.into(), DAY);
+        let (year, month, day) = civil_from_days(days);
+        Self { year, month, day, micros }
     }
 
-    /// Returns the microseconds since 1970-01-01, or `None` on overflow.
-    pub fn to_micros(self) -> Option<i64> {
-        days_from_civil(self.year, self.month, self.day).checked_mul(DAY)?.checked_add(self.micros)
-    }
-
-    /// Like [`Self::to_micros`], for any year.
-    pub fn to_wide_micros(self) -> i128 {
+    /// Returns the microseconds since 1970-01-01.
+    pub fn to_micros(self) -> i128 {
         let days = days_from_civil(self.year, self.month, self.day);
         i128::from(days) * i128::from(DAY) + i128::from(self.micros)
     }

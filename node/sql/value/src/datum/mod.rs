@@ -23,7 +23,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 pub use array::{ArrayValue, Dimension};
-pub use datetime::DateOrder;
+pub use datetime::{DateOrder, SqlTimestamp};
 pub use decimal::{Decimal, overflow as numeric_overflow, pow10};
 pub use finite::FiniteDecimal;
 use foldhash::fast::RandomState;
@@ -36,7 +36,7 @@ pub use text::{parse_bool, parse_escaped, parse_hex, push_hex};
 
 use self::datetime::DateTimeContext;
 use crate::enums::EnumCatalog;
-use crate::error::{Result, SqlError, SqlState};
+use crate::error::Result;
 use crate::semantics::Semantics;
 use crate::types::{SqlType, TypeSpec};
 
@@ -74,10 +74,10 @@ pub enum Datum {
     Time(i64),
     /// `timetz`: microseconds since the local midnight, and the offset east of UTC in seconds.
     TimeTz(i64, i32),
-    /// `timestamp`: microseconds since 1970-01-01 of a local time.
-    Timestamp(i64),
-    /// `timestamptz`: microseconds since 1970-01-01 UTC.
-    TimestampTz(i64),
+    /// `timestamp`: a local time.
+    Timestamp(SqlTimestamp),
+    /// `timestamptz`: a time in UTC.
+    TimestampTz(SqlTimestamp),
     /// `interval`.
     Interval(Interval),
     /// `uuid`.
@@ -99,6 +99,8 @@ pub enum Datum {
     /// `record`, and every composite type.
     Record(Arc<Record>),
 }
+
+const _: () = assert!(size_of::<Datum>() <= 24, "every row would grow");
 
 /// The names and types of the fields of a record.
 pub type Fields = Arc<[(String, TypeSpec)]>;
@@ -207,15 +209,6 @@ impl FormatSettings {
         }
     }
 
-    /// Returns the finite timestamp with these microseconds since 1970, unless it is out of range.
-    pub fn timestamp(&self, micros: i128) -> Result<i64> {
-        if self.semantics.is_postgres() {
-            datetime::check_supported_timestamp(micros)?;
-        }
-        let held = micros.try_into().ok().and_then(datetime::check_timestamp);
-        held.ok_or_else(|| SqlError::new(SqlState::DATETIME_OVERFLOW, "timestamp out of range"))
-    }
-
     /// Returns the context for parsing dates and times.
     pub fn datetime_context(&self) -> DateTimeContext {
         DateTimeContext {
@@ -276,6 +269,15 @@ impl Datum {
         match self {
             Self::Text(s) => Some(s),
             _ => None,
+        }
+    }
+
+    /// Whether it is, or is an array that has, a timestamp for which `test` is true.
+    pub fn has_timestamp(&self, test: fn(SqlTimestamp) -> bool) -> bool {
+        match self {
+            Self::Timestamp(time) | Self::TimestampTz(time) => test(*time),
+            Self::Array(array) => array.items.iter().any(|it| it.has_timestamp(test)),
+            _ => false,
         }
     }
 

@@ -119,8 +119,8 @@ impl Ord for Datum {
             (Self::Bits(a), Self::Bits(b)) => a.cmp(b),
             (Self::Bytes(a), Self::Bytes(b)) | (Self::Enum(_, a), Self::Enum(_, b)) => a.cmp(b),
             (Self::Date(a), Self::Date(b)) => a.cmp(b),
-            (Self::Time(a), Self::Time(b))
-            | (Self::Timestamp(a), Self::Timestamp(b))
+            (Self::Time(a), Self::Time(b)) => a.cmp(b),
+            (Self::Timestamp(a), Self::Timestamp(b))
             | (Self::TimestampTz(a), Self::TimestampTz(b)) => a.cmp(b),
             (Self::Interval(a), Self::Interval(b)) => a.cmp(b),
             (Self::Uuid(a), Self::Uuid(b)) => a.cmp(b),
@@ -149,7 +149,8 @@ impl Hash for Datum {
             Self::Bits(v) => v.hash(state),
             Self::Bytes(v) | Self::Enum(_, v) => v.hash(state),
             Self::Date(v) => v.hash(state),
-            Self::Time(v) | Self::Timestamp(v) | Self::TimestampTz(v) => v.hash(state),
+            Self::Time(v) => v.hash(state),
+            Self::Timestamp(v) | Self::TimestampTz(v) => v.hash(state),
             Self::Interval(v) => v.total_micros().hash(state),
             Self::Uuid(v) => v.hash(state),
             Self::Json(v) => v.hash(state),

@@ -35,8 +35,9 @@ fn evaluate<const ZONED: bool, T>(
 ) -> Result<T> {
     let (zone, limits) = (&ctx.env.format.zone, &ctx.env.node.limits);
     let offset = |time: Civil| {
-        let local = time.to_micros().unwrap_or(0);
-        i32::try_from((local - datetime::local_to_utc(zone, local)) / SECOND).unwrap_or(0)
+        let local = time.to_micros();
+        i32::try_from((local - datetime::local_to_utc(zone, local)) / i128::from(SECOND))
+            .unwrap_or(0)
     };
     let options = Options {
         variables: (args.len() > 2).then(|| json_at(args, 2)),

@@ -1,24 +1,20 @@
 //! The sums and differences of times and intervals.
 
-use crdb_value::cast::{cast, from_local, to_local};
-use crdb_value::civil::{Civil, DAY, HOUR, SECOND};
-use crdb_value::datetime::{
-    DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY, offset_seconds,
-};
-use crdb_value::{Datum, Interval, Result, SqlError, SqlState, SqlType as S, civil};
+use crdb_value::cast::{cast, from_local};
+use crdb_value::civil::{Civil, DAY, PG_EPOCH_DAYS, SECOND};
+use crdb_value::datetime::{self, DATE_INFINITY, DATE_NEG_INFINITY};
+use crdb_value::{Datum, Interval, Result, SqlError, SqlState, SqlTimestamp, SqlType as S, civil};
+use jiff::tz::TimeZone;
 
 use crate::EvalCtx;
 use crate::func::builtin::t::{DATE, INTERVAL, TIME, TIMETZ, TS, TSTZ};
 use crate::func::builtin::{Arg, Builtin, interval_at};
 
-/// Returns the microseconds of a timestamp, a time or a date. Those of a far date saturate.
-pub(in crate::func) fn micros_at(args: &[Datum], i: usize) -> i64 {
+/// Returns a timestamp argument, or 1970-01-01 for a value of another type.
+pub(in crate::func) fn timestamp_at(args: &[Datum], i: usize) -> SqlTimestamp {
     match args.get(i) {
-        Some(
-            Datum::Timestamp(v) | Datum::TimestampTz(v) | Datum::Time(v) | Datum::TimeTz(v, _),
-        ) => *v,
-        Some(Datum::Date(d)) => i64::from(*d).saturating_mul(DAY),
-        _ => 0,
+        Some(Datum::Timestamp(time) | Datum::TimestampTz(time)) => *time,
+        _ => SqlTimestamp::unchecked(0),
     }
 }
 
@@ -30,94 +26,76 @@ fn interval_overflow() -> SqlError {
     SqlError::new(SqlState::DATETIME_OVERFLOW, "interval out of range")
 }
 
-pub(in crate::func) fn is_infinite(micros: i64) -> bool {
-    matches!(micros, TS_INFINITY | TS_NEG_INFINITY)
-}
-
-/// Returns a finite timestamp, unless it is out of range.
-pub(in crate::func) fn checked(ctx: &EvalCtx<'_>, micros: impl Into<i128>) -> Result<i64> {
-    ctx.env.format.timestamp(micros.into())
-}
-
 /// Returns the microseconds of a number of days.
 pub(in crate::func) fn days_in_micros(days: i32) -> i128 {
     i128::from(days) * i128::from(DAY)
 }
 
-/// Adds an interval to a local timestamp: first months, then days, then microseconds.
-fn add_interval(ctx: &EvalCtx<'_>, local: i64, interval: Interval) -> Result<i64> {
-    if is_infinite(local) {
-        return Ok(local);
-    }
-    let after_months = match interval.months {
-        0 => local.into(),
-        months => {
-            let moved = Civil::from_micros(local).add_months(months.into());
-            moved.ok_or_else(out_of_range)?.to_wide_micros()
-        }
-    };
-    let after_days = after_months + days_in_micros(interval.days);
-    for step in [after_months, after_days] {
-        if i64::try_from(step).is_err() {
-            return checked(ctx, step);
-        }
-    }
-    checked(ctx, after_days + i128::from(interval.micros))
-}
-
-/// Adds an interval to a UTC timestamp. Months and days are added in the session's time zone.
-pub(in crate::func) fn add_interval_tz(
+/// Adds an interval to a timestamp: first months, then days, then microseconds. With a zone, the
+/// timestamp is in UTC, and months and days are added to its local time.
+fn add_interval(
     ctx: &EvalCtx<'_>,
-    utc: i64,
+    (time, zone): (SqlTimestamp, Option<&TimeZone>),
     interval: Interval,
-) -> Result<i64> {
-    if is_infinite(utc) {
-        return Ok(utc);
+) -> Result<SqlTimestamp> {
+    if time.is_infinite() {
+        return Ok(time);
     }
-    let mut moved = utc;
-    let [months, days] = [(interval.months, 0), (0, interval.days)];
-    for (months, days) in [months, days].into_iter().filter(|it| *it != (0, 0)) {
-        let local = add_interval(
-            ctx,
-            to_local(moved, &ctx.env.format),
-            Interval { months, days, micros: 0 },
-        )?;
-        moved = from_local(local, &ctx.env.format);
+    let mut moved = time.micros();
+    let steps = [(interval.months, 0), (0, interval.days)];
+    for (months, days) in steps.into_iter().filter(|it| *it != (0, 0)) {
+        let mut local = zone.map_or(moved, |it| datetime::utc_to_local(it, moved));
+        if months != 0 {
+            let date = Civil::from_micros(local).add_months(months.into());
+            local = date.ok_or_else(out_of_range)?.to_micros();
+        }
+        local += days_in_micros(days);
+        moved = zone.map_or(local, |it| datetime::local_to_utc(it, local));
+        if ctx.has_postgres_ranges() {
+            SqlTimestamp::check_range(moved)?;
+        }
     }
-    checked(ctx, i128::from(moved) + i128::from(interval.micros))
+    SqlTimestamp::checked(moved + i128::from(interval.micros))
 }
 
 /// Returns `a - b` as an interval of days and microseconds.
-pub(in crate::func) fn difference(ctx: &EvalCtx<'_>, a: i64, b: i64) -> Result<Interval> {
-    if is_infinite(a) || is_infinite(b) {
+pub(in crate::func) fn difference(
+    ctx: &EvalCtx<'_>,
+    a: SqlTimestamp,
+    b: SqlTimestamp,
+) -> Result<Interval> {
+    if a.is_infinite() || b.is_infinite() {
         let message = "cannot subtract infinite timestamps";
         return Err(SqlError::new(SqlState::DATETIME_OVERFLOW, message));
     }
-    let overflow = || ctx.overflow_error("a difference of over 292,277 years", out_of_range());
-    let diff = a.checked_sub(b).ok_or_else(overflow)?;
+    let overflow = |_| ctx.overflow_error("a difference of over 292,277 years", out_of_range());
+    let diff = i64::try_from(a.micros() - b.micros()).map_err(overflow)?;
     let days = i32::try_from(diff / DAY).map_err(|_| out_of_range())?;
     Ok(Interval { months: 0, days, micros: diff % DAY })
 }
 
-/// Splits an operand of `age`, in the zone `east` seconds from UTC. PostgreSQL 15 reads `infinity`
+/// Splits an operand of `age`, in a zone with the offsets `east`. PostgreSQL 15 reads `infinity`
 /// as 294277-01-09 04:00:54.775807, so that its age exceeds any other, and refuses `-infinity`.
-fn age_fields(ctx: &EvalCtx<'_>, micros: i64, east: i32) -> Result<Civil> {
-    let shift = i64::from(east) * SECOND;
-    match micros {
-        TS_INFINITY if ctx.is_postgres() => {
-            let time = 4 * HOUR + 54_775_807 + shift;
-            let day = u32::try_from(9 + time.div_euclid(DAY)).map_err(|_| out_of_range())?;
-            Ok(Civil { year: 294_277, month: 1, day, micros: time.rem_euclid(DAY) })
+fn age_fields(ctx: &EvalCtx<'_>, time: SqlTimestamp, east: impl Fn(i128) -> i32) -> Result<Civil> {
+    let utc = match time {
+        SqlTimestamp::INFINITY if ctx.is_postgres() => {
+            i128::from(i64::MAX) + days_in_micros(PG_EPOCH_DAYS)
         }
-        TS_INFINITY | TS_NEG_INFINITY => Err(out_of_range()),
-        _ => Ok(Civil::from_micros(micros.saturating_add(shift))),
-    }
+        _ if time.is_infinite() => return Err(out_of_range()),
+        _ => time.micros(),
+    };
+    Ok(Civil::from_micros(utc + i128::from(i64::from(east(utc)) * SECOND)))
 }
 
 /// Subtracts two times field by field. `east` returns the offset of their zone at an instant.
-fn age(ctx: &EvalCtx<'_>, a: i64, b: i64, east: impl Fn(i64) -> i32) -> Result<Datum> {
+fn age(
+    ctx: &EvalCtx<'_>,
+    a: SqlTimestamp,
+    b: SqlTimestamp,
+    east: impl Fn(i128) -> i32,
+) -> Result<Datum> {
     let (later, earlier, sign) = if a >= b { (a, b, 1) } else { (b, a, -1) };
-    let (l, e) = (age_fields(ctx, later, east(later))?, age_fields(ctx, earlier, east(earlier))?);
+    let (l, e) = (age_fields(ctx, later, &east)?, age_fields(ctx, earlier, &east)?);
     let mut months = (l.year - e.year) * 12 + i64::from(l.month) - i64::from(e.month);
     let mut days = i64::from(l.day) - i64::from(e.day);
     let mut micros = l.micros - e.micros;
@@ -132,12 +110,12 @@ fn age(ctx: &EvalCtx<'_>, a: i64, b: i64, east: impl Fn(i64) -> i32) -> Result<D
     interval(months * sign, days * sign, micros * sign)
 }
 
-fn zoned_age(ctx: &EvalCtx<'_>, a: i64, b: i64) -> Result<Datum> {
-    age(ctx, a, b, |utc| offset_seconds(&ctx.env.format.zone, utc))
+fn zoned_age(ctx: &EvalCtx<'_>, a: SqlTimestamp, b: SqlTimestamp) -> Result<Datum> {
+    age(ctx, a, b, |utc| datetime::offset_seconds(&ctx.env.format.zone, utc))
 }
 
-fn midnight(ctx: &EvalCtx<'_>) -> i64 {
-    ctx.env.format.local_now().div_euclid(DAY) * DAY
+fn midnight(ctx: &EvalCtx<'_>) -> SqlTimestamp {
+    (ctx.env.format.local_now().div_euclid(DAY) * DAY).into()
 }
 
 pub(super) fn interval(months: i64, days: i64, micros: i64) -> Result<Datum> {
@@ -162,12 +140,13 @@ fn justify_interval(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     interval(part(total / day / 30), part(total / day % 30), part(total % day))
 }
 
-fn date_bin(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let (stride, time, origin) = (interval_at(args, 0), micros_at(args, 1), micros_at(args, 2));
+fn date_bin(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let (stride, time, origin) =
+        (interval_at(args, 0), timestamp_at(args, 1), timestamp_at(args, 2));
     let overflow = |message| Err(SqlError::new(SqlState::DATETIME_OVERFLOW, message));
     let binned = match i64::try_from(stride.total_micros()) {
-        _ if is_infinite(time) => time,
-        _ if is_infinite(origin) => return overflow("origin out of range"),
+        _ if time.is_infinite() => time,
+        _ if origin.is_infinite() => return overflow("origin out of range"),
         _ if stride.months != 0 => {
             return Err(SqlError::unsupported(
                 "binning timestamps into intervals of months or years",
@@ -175,9 +154,9 @@ fn date_bin(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         }
         Ok(..=0) => return overflow("stride must be greater than zero"),
         stride => {
-            let (stride, since) =
-                stride.ok().zip(time.checked_sub(origin)).ok_or_else(interval_overflow)?;
-            checked(ctx, i128::from(time) - i128::from(since.rem_euclid(stride)))?
+            let since = i64::try_from(time.micros() - origin.micros());
+            let (stride, since) = stride.ok().zip(since.ok()).ok_or_else(interval_overflow)?;
+            SqlTimestamp::checked(time.micros() - i128::from(since.rem_euclid(stride)))?
         }
     };
     Ok(if let Some(Datum::Timestamp(_)) = args.get(1) {
@@ -191,8 +170,10 @@ fn date_bin(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 pub(in crate::func) fn plus(ctx: &EvalCtx<'_>, time: &Datum, interval: Interval) -> Result<Datum> {
     let of_day = |time: i64| (time + interval.micros % DAY).rem_euclid(DAY);
     Ok(match time {
-        Datum::Timestamp(t) => Datum::Timestamp(add_interval(ctx, *t, interval)?),
-        Datum::TimestampTz(t) => Datum::TimestampTz(add_interval_tz(ctx, *t, interval)?),
+        Datum::Timestamp(t) => Datum::Timestamp(add_interval(ctx, (*t, None), interval)?),
+        Datum::TimestampTz(t) => {
+            Datum::TimestampTz(add_interval(ctx, (*t, Some(&ctx.env.format.zone)), interval)?)
+        }
         Datum::Time(t) => Datum::Time(of_day(*t)),
         Datum::TimeTz(t, offset) => Datum::TimeTz(of_day(*t), *offset),
         Datum::Date(_) => {
@@ -203,11 +184,11 @@ pub(in crate::func) fn plus(ctx: &EvalCtx<'_>, time: &Datum, interval: Interval)
 }
 
 /// Adds a time of day to a date. The result has a zone if the time has one.
-pub(in crate::func) fn on_date(ctx: &EvalCtx<'_>, date: &Datum, time: &Datum) -> Result<Datum> {
+pub(in crate::func) fn on_date(date: &Datum, time: &Datum) -> Result<Datum> {
     let at = |micros: i64| match date {
-        Datum::Date(DATE_INFINITY) => Ok(TS_INFINITY),
-        Datum::Date(DATE_NEG_INFINITY) => Ok(TS_NEG_INFINITY),
-        Datum::Date(days) => checked(ctx, days_in_micros(*days) + i128::from(micros)),
+        Datum::Date(DATE_INFINITY) => Ok(SqlTimestamp::INFINITY),
+        Datum::Date(DATE_NEG_INFINITY) => Ok(SqlTimestamp::NEG_INFINITY),
+        Datum::Date(days) => SqlTimestamp::checked(days_in_micros(*days) + i128::from(micros)),
         _ => Err(out_of_range()),
     };
     match time {
@@ -248,29 +229,31 @@ const fn overlapping(args: &'static [Arg; 4]) -> Builtin {
 
 pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("age", &[TSTZ; 2], S::Interval, |c, a| {
-        zoned_age(c, micros_at(a, 0), micros_at(a, 1))
+        zoned_age(c, timestamp_at(a, 0), timestamp_at(a, 1))
     })
     .by_semantics()
     .stable(),
     Builtin::new("age", &[TS; 2], S::Interval, |c, a| {
-        age(c, micros_at(a, 0), micros_at(a, 1), |_| 0)
+        age(c, timestamp_at(a, 0), timestamp_at(a, 1), |_| 0)
     })
     .by_semantics(),
     Builtin::new("age", &[TSTZ], S::Interval, |c, a| {
-        zoned_age(c, from_local(midnight(c), &c.env.format), micros_at(a, 0))
+        zoned_age(c, from_local(midnight(c), &c.env.format), timestamp_at(a, 0))
     })
     .by_semantics()
     .stable(),
-    Builtin::added("age", &[TS], S::Interval, |c, a| age(c, midnight(c), micros_at(a, 0), |_| 0))
-        .by_semantics()
-        .stable(),
+    Builtin::added("age", &[TS], S::Interval, |c, a| {
+        age(c, midnight(c), timestamp_at(a, 0), |_| 0)
+    })
+    .by_semantics()
+    .stable(),
     Builtin::added("date_bin", &[INTERVAL, TS, TS], S::Timestamp, date_bin),
     Builtin::added("date_bin", &[INTERVAL, TSTZ, TSTZ], S::TimestampTz, date_bin),
     Builtin::new("isfinite", &[TSTZ], S::Bool, |_, a| {
-        Ok(Datum::Bool(!is_infinite(micros_at(a, 0))))
+        Ok(Datum::Bool(!timestamp_at(a, 0).is_infinite()))
     }),
     Builtin::added("isfinite", &[TS], S::Bool, |_, a| {
-        Ok(Datum::Bool(!is_infinite(micros_at(a, 0))))
+        Ok(Datum::Bool(!timestamp_at(a, 0).is_infinite()))
     }),
     Builtin::added("isfinite", &[DATE], S::Bool, |_, a| {
         Ok(Datum::Bool(!matches!(a, [Datum::Date(DATE_INFINITY | DATE_NEG_INFINITY)])))
@@ -303,9 +286,9 @@ pub(super) const TABLE: &[Builtin] = &[
 ];
 
 pub(in crate::func) const OPERATORS: &[Builtin] = &[
-    Builtin::added("+", &[TIME, DATE], S::Timestamp, |c, a| date_and_time(c, a, 1)),
-    Builtin::added("+", &[TIMETZ, DATE], S::TimestampTz, |c, a| date_and_time(c, a, 1)),
-    Builtin::added("+", &[DATE, TIMETZ], S::TimestampTz, |c, a| date_and_time(c, a, 0)),
+    Builtin::added("+", &[TIME, DATE], S::Timestamp, |_, a| date_and_time(a, 1)),
+    Builtin::added("+", &[TIMETZ, DATE], S::TimestampTz, |_, a| date_and_time(a, 1)),
+    Builtin::added("+", &[DATE, TIMETZ], S::TimestampTz, |_, a| date_and_time(a, 0)),
     Builtin::added("+", &[TIMETZ, INTERVAL], S::TimeTz, |c, a| {
         plus(c, a.first().unwrap_or(&Datum::Null), interval_at(a, 1))
     }),
@@ -319,8 +302,6 @@ pub(in crate::func) const OPERATORS: &[Builtin] = &[
 ];
 
 /// Applies [`on_date`] to two arguments, of which the date is at `at`.
-fn date_and_time(ctx: &EvalCtx<'_>, args: &[Datum], at: usize) -> Result<Datum> {
-    args.get(at)
-        .zip(args.get(1 - at))
-        .map_or(Ok(Datum::Null), |(date, time)| on_date(ctx, date, time))
+fn date_and_time(args: &[Datum], at: usize) -> Result<Datum> {
+    args.get(at).zip(args.get(1 - at)).map_or(Ok(Datum::Null), |(date, time)| on_date(date, time))
 }

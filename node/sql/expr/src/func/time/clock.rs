@@ -5,7 +5,7 @@ use std::time::Duration;
 use crdb_keys::Timestamp;
 use crdb_value::cast::cast;
 use crdb_value::civil::DAY;
-use crdb_value::{Datum, Decimal, Result, SqlType as S};
+use crdb_value::{Datum, Decimal, Result, SqlTimestamp, SqlType as S};
 
 use super::arithmetic::out_of_range;
 use crate::EvalCtx;
@@ -20,8 +20,8 @@ fn logical_text(timestamp: Timestamp) -> String {
     format!("{}.{:010}", timestamp.wall_nanos, timestamp.logical)
 }
 
-fn transaction_now(ctx: &EvalCtx<'_>) -> i64 {
-    ctx.env.format.now_micros
+fn transaction_now(ctx: &EvalCtx<'_>) -> SqlTimestamp {
+    ctx.env.format.now_micros.into()
 }
 
 /// Implements `cluster_logical_timestamp()`: the transaction's read timestamp at the first call, or
@@ -31,13 +31,13 @@ fn logical_now(ctx: &EvalCtx<'_>) -> Result<Datum> {
     Ok(Datum::decimal(Decimal::parse(&logical_text(at))?))
 }
 
-fn follower_read_timestamp(ctx: &EvalCtx<'_>) -> i64 {
+fn follower_read_timestamp(ctx: &EvalCtx<'_>) -> SqlTimestamp {
     let lag = i64::try_from(FOLLOWER_READ_LAG.as_micros()).unwrap_or(0);
-    ctx.env.statement_micros - lag
+    (ctx.env.statement_micros - lag).into()
 }
 
-fn wall_now(ctx: &EvalCtx<'_>) -> i64 {
-    i64::try_from(ctx.env.node.clock.wall_nanos() / 1000).unwrap_or(i64::MAX)
+fn wall_now(ctx: &EvalCtx<'_>) -> SqlTimestamp {
+    SqlTimestamp::unchecked((ctx.env.node.clock.wall_nanos() / 1000).into())
 }
 
 pub(super) const TABLE: &[Builtin] = &[
@@ -52,7 +52,7 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .stable(),
     Builtin::new("statement_timestamp", &[], S::TimestampTz, |c, _| {
-        Ok(Datum::TimestampTz(c.env.statement_micros))
+        Ok(Datum::TimestampTz(c.env.statement_micros.into()))
     })
     .stable(),
     Builtin::new("follower_read_timestamp", &[], S::TimestampTz, |c, _| {
@@ -83,7 +83,7 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .stable(),
     Builtin::new("localtimestamp", &[], S::Timestamp, |c, _| {
-        Ok(Datum::Timestamp(c.env.format.local_now()))
+        Ok(Datum::Timestamp(c.env.format.local_now().into()))
     })
     .stable(),
     Builtin::added("timeofday", &[], S::Text, |c, _| {

@@ -3,11 +3,11 @@
 use crdb_value::civil::{
     DAY, HOUR, MAX_DATE, MIN_DATE, MINUTE, PG_EPOCH_DAYS, SECOND, days_from_civil, days_in_month,
 };
-use crdb_value::datetime::{self, TS_INFINITY, TS_NEG_INFINITY, ZoneSyntax};
-use crdb_value::{Datum, Interval, Result, SqlError, SqlState, SqlType as S};
+use crdb_value::datetime::{self, ZoneSyntax};
+use crdb_value::{Datum, Interval, Result, SqlError, SqlState, SqlTimestamp, SqlType as S};
 use jiff::tz::TimeZone;
 
-use super::arithmetic::{checked, days_in_micros, interval, is_infinite, micros_at, out_of_range};
+use super::arithmetic::{days_in_micros, interval, out_of_range, timestamp_at};
 use crate::EvalCtx;
 use crate::func::builtin::t::{FLOAT, INT, INT4, INTERVAL, TEXT, TIMETZ, TS, TSTZ};
 use crate::func::builtin::{Builtin, float_at, int_at, invalid};
@@ -52,16 +52,16 @@ fn time(args: &[Datum]) -> Result<i64> {
     time.filter(|it| *it <= DAY).ok_or_else(|| field_error("time"))
 }
 
-fn local_timestamp(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<i64> {
-    let (days, time) = (date(args)?, time(args.get(3..).unwrap_or_default())?);
-    checked(ctx, days_in_micros(days) + i128::from(time))
+fn local_micros(args: &[Datum]) -> Result<i128> {
+    Ok(days_in_micros(date(args)?) + i128::from(time(args.get(3..).unwrap_or_default())?))
 }
 
 fn make_timestamptz(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let local = local_timestamp(ctx, args)?;
+    let local = local_micros(args)?;
+    SqlTimestamp::check_range(local)?;
     let zone = args.get(6).map(|it| zone(ctx, it, ZoneSyntax::MakeTimestamp)).transpose()?;
     let utc = datetime::local_to_utc(zone.as_ref().unwrap_or(&ctx.env.format.zone), local);
-    checked(ctx, utc).map(Datum::TimestampTz)
+    SqlTimestamp::checked(utc).map(Datum::TimestampTz)
 }
 
 fn make_interval(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
@@ -82,11 +82,14 @@ fn from_epoch(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     // PostgreSQL rounds the distance from its own epoch.
     let epoch = if ctx.is_postgres() { i64::from(PG_EPOCH_DAYS) * DAY } else { 0 };
     Ok(Datum::TimestampTz(match float_at(args, 0) {
-        f64::INFINITY => TS_INFINITY,
-        f64::NEG_INFINITY => TS_NEG_INFINITY,
+        f64::INFINITY => SqlTimestamp::INFINITY,
+        f64::NEG_INFINITY => SqlTimestamp::NEG_INFINITY,
+        seconds if seconds.is_nan() => return Err(out_of_range()),
         seconds => {
-            let since = micros_of(seconds - crdb_value::cast::int_to_float(epoch / SECOND));
-            checked(ctx, i128::from(since.ok_or_else(out_of_range)?) + i128::from(epoch))?
+            let since = seconds - crdb_value::cast::int_to_float(epoch / SECOND);
+            #[expect(clippy::cast_possible_truncation, reason = "it saturates, and is checked")]
+            let since = (since * 1e6).round_ties_even() as i128;
+            SqlTimestamp::checked(since.saturating_add(epoch.into()))?
         }
     }))
 }
@@ -122,29 +125,28 @@ pub(super) fn zone(ctx: &EvalCtx<'_>, given: &Datum, syntax: ZoneSyntax) -> Resu
 
 /// Implements AT TIME ZONE, which converts between an instant and a local time.
 fn at_zone(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let ([given, time], micros) =
-        (args.first_chunk().ok_or_else(out_of_range)?, micros_at(args, 1));
+    let ([given, time], at) = (args.first_chunk().ok_or_else(out_of_range)?, timestamp_at(args, 1));
     let zone = || zone(ctx, given, ZoneSyntax::AtTimeZone);
-    let offset_at = |utc: i64| match interval_offset(ctx, given)? {
+    let offset_at = |utc: i128| match interval_offset(ctx, given)? {
         Some(east) => Ok(east),
         None => zone().map(|it| datetime::offset_seconds(&it, utc)),
     };
     Ok(match time {
-        Datum::TimestampTz(_) if is_infinite(micros) => Datum::Timestamp(micros),
-        Datum::Timestamp(_) if is_infinite(micros) => Datum::TimestampTz(micros),
+        Datum::TimestampTz(_) if at.is_infinite() => Datum::Timestamp(at),
+        Datum::Timestamp(_) if at.is_infinite() => Datum::TimestampTz(at),
         Datum::TimestampTz(_) => {
-            let offset = i64::from(offset_at(micros)?) * SECOND;
-            Datum::Timestamp(checked(ctx, i128::from(micros) + i128::from(offset))?)
+            let offset = i64::from(offset_at(at.micros())?) * SECOND;
+            Datum::Timestamp(SqlTimestamp::checked(at.micros() + i128::from(offset))?)
         }
-        Datum::TimeTz(_, old) => {
-            let new = offset_at(ctx.env.format.now_micros)?;
+        Datum::TimeTz(micros, old) => {
+            let new = offset_at(ctx.env.format.now_micros.into())?;
             let shift = (i64::from(new) - i64::from(*old)) * SECOND;
             Datum::TimeTz((micros + shift).rem_euclid(DAY), new)
         }
-        _ => Datum::TimestampTz(match interval_offset(ctx, given)? {
-            Some(east) => checked(ctx, i128::from(micros) - i128::from(i64::from(east) * SECOND))?,
-            None => checked(ctx, datetime::local_to_utc(&zone()?, micros))?,
-        }),
+        _ => Datum::TimestampTz(SqlTimestamp::checked(match interval_offset(ctx, given)? {
+            Some(east) => at.micros() - i128::from(i64::from(east) * SECOND),
+            None => datetime::local_to_utc(&zone()?, at.micros()),
+        })?),
     })
 }
 
@@ -155,8 +157,8 @@ pub(super) const TABLE: &[Builtin] = &[
         .named(&["year", "month", "day"], &[]),
     Builtin::added("make_time", &[INT4, INT4, FLOAT], S::Time, |_, a| time(a).map(Datum::Time))
         .named(&["hour", "min", "sec"], &[]),
-    Builtin::new("make_timestamp", &[INT, INT, INT, INT, INT, FLOAT], S::Timestamp, |c, a| {
-        local_timestamp(c, a).map(Datum::Timestamp)
+    Builtin::new("make_timestamp", &[INT, INT, INT, INT, INT, FLOAT], S::Timestamp, |_, a| {
+        SqlTimestamp::checked(local_micros(a)?).map(Datum::Timestamp)
     })
     .named(TIMESTAMP_FIELDS, &[]),
     Builtin::added(

@@ -3,11 +3,15 @@
 use bigdecimal::BigDecimal;
 use bigdecimal::num_bigint::BigInt;
 use crdb_value::cast::int_to_float;
-use crdb_value::civil::{Civil, DAY, HOUR, MINUTE, SECOND, civil_from_days, days_from_civil};
+use crdb_value::civil::{
+    self, Civil, DAY, HOUR, MINUTE, PG_EPOCH_DAYS, SECOND, civil_from_days, days_from_civil,
+};
 use crdb_value::datetime::{self, DATE_INFINITY, DATE_NEG_INFINITY, Unit, ZoneSyntax};
-use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType as S};
+use crdb_value::{
+    Datum, Decimal, Interval, Result, SqlError, SqlState, SqlTimestamp, SqlType as S,
+};
 
-use super::arithmetic::{checked, days_in_micros, is_infinite, micros_at};
+use super::arithmetic::{days_in_micros, timestamp_at};
 use super::construct::zone;
 use crate::EvalCtx;
 use crate::func::builtin::t::{DATE, INTERVAL, TEXT, TIME, TIMETZ, TS, TSTZ};
@@ -22,7 +26,7 @@ enum Field {
     /// Microseconds in units of 10 to the power of the second.
     Scaled(i128, i64),
     /// The epoch of a timestamp.
-    Epoch(i64),
+    Epoch(i128),
     /// A Julian day, and the microseconds since its midnight.
     Julian(i64, i64),
     /// A field of an infinite time: infinite itself if it is monotonic, and else NULL.
@@ -102,9 +106,9 @@ fn zone_field(unit: Unit, offset: i32) -> Option<Field> {
     })))
 }
 
-fn timestamp_field(unit: Unit, utc: i64, offset: Option<i32>) -> Option<Field> {
-    let local = utc.saturating_add(i64::from(offset.unwrap_or(0)) * SECOND);
-    let (days, time) = (local.div_euclid(DAY), local.rem_euclid(DAY));
+fn timestamp_field(unit: Unit, utc: i128, offset: Option<i32>) -> Option<Field> {
+    let local = utc + i128::from(i64::from(offset.unwrap_or(0)) * SECOND);
+    let (days, time) = civil::div_rem(local, DAY);
     match unit {
         Unit::Epoch => Some(Field::Epoch(utc)),
         Unit::Julian => Some(Field::Julian(days + JULIAN_EPOCH, time)),
@@ -140,11 +144,11 @@ fn interval_field(unit: Unit, it: Interval) -> Option<Field> {
 fn field(ctx: &EvalCtx<'_>, args: &[Datum], has_time: bool) -> Result<Field> {
     use Unit::{Century, Decade, Epoch, IsoYear, Julian, Millennium, Year};
     let unit = datetime::unit(str_at(args, 0)).ok_or_else(|| unit_error(ctx, args, false))?;
-    let micros = micros_at(args, 1);
-    let infinite = || {
+    let time = timestamp_at(args, 1);
+    let infinite = |is_positive: bool| {
         let is_monotonic =
             matches!(unit, Year | Decade | Century | Millennium | IsoYear | Julian | Epoch);
-        Field::Infinite(is_monotonic.then_some(if micros > 0 {
+        Field::Infinite(is_monotonic.then_some(if is_positive {
             Decimal::PosInfinity
         } else {
             Decimal::NegInfinity
@@ -152,29 +156,29 @@ fn field(ctx: &EvalCtx<'_>, args: &[Datum], has_time: bool) -> Result<Field> {
     };
     let field = match args.get(1) {
         Some(Datum::Interval(interval)) => interval_field(unit, *interval),
-        Some(Datum::Time(_)) if unit == Epoch => Some(Field::Scaled(micros.into(), 6)),
-        Some(Datum::Time(_)) => time_field(unit, micros),
-        Some(Datum::TimeTz(_, offset)) if unit == Epoch => {
+        Some(Datum::Time(micros)) if unit == Epoch => Some(Field::Scaled((*micros).into(), 6)),
+        Some(Datum::Time(micros)) => time_field(unit, *micros),
+        Some(Datum::TimeTz(micros, offset)) if unit == Epoch => {
             Some(Field::Scaled((micros - i64::from(*offset) * SECOND).into(), 6))
         }
-        Some(Datum::TimeTz(_, offset)) => {
-            time_field(unit, micros).or_else(|| zone_field(unit, *offset))
+        Some(Datum::TimeTz(micros, offset)) => {
+            time_field(unit, *micros).or_else(|| zone_field(unit, *offset))
         }
-        Some(Datum::Date(DATE_INFINITY | DATE_NEG_INFINITY)) => {
-            (has_time || date_field(unit, 0).is_some()).then(infinite)
+        Some(Datum::Date(days @ (DATE_INFINITY | DATE_NEG_INFINITY))) => {
+            (has_time || date_field(unit, 0).is_some()).then(|| infinite(*days > 0))
         }
         Some(Datum::Date(days)) if has_time => {
-            checked(ctx, days_in_micros(*days))?;
+            SqlTimestamp::check_range(days_in_micros(*days))?;
             date_field(unit, (*days).into()).or_else(|| time_field(unit, 0))
         }
         Some(Datum::Date(days)) => date_field(unit, (*days).into()),
-        _ if is_infinite(micros) => Some(infinite()),
+        _ if time.is_infinite() => Some(infinite(time.micros() > 0)),
         Some(Datum::TimestampTz(_)) => timestamp_field(
             unit,
-            micros,
-            Some(datetime::offset_seconds(&ctx.env.format.zone, micros)),
+            time.micros(),
+            Some(datetime::offset_seconds(&ctx.env.format.zone, time.micros())),
         ),
-        _ => timestamp_field(unit, micros, None),
+        _ => timestamp_field(unit, time.micros(), None),
     };
     field.ok_or_else(|| unit_error(ctx, args, true))
 }
@@ -187,6 +191,10 @@ fn extract(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     Ok(Datum::decimal(match field(ctx, args, !ctx.is_postgres())? {
         Field::Whole(value) => value.into(),
         Field::Scaled(micros, scale) => scaled(micros, scale),
+        // Beyond 64 bits PostgreSQL divides numerics, which keeps fewer digits.
+        Field::Epoch(micros) if ctx.is_postgres() && micros >= i128::from(i64::MAX) => {
+            Decimal::from(micros).div(&SECOND.into())?.add(&scaled(0, 6))?
+        }
         Field::Epoch(micros) => scaled(micros, 6),
         Field::Julian(day, 0) if !ctx.is_postgres() => day.into(),
         Field::Julian(day, time) => Decimal::from(time).div(&DAY.into())?.add(&day.into())?,
@@ -194,11 +202,19 @@ fn extract(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     }))
 }
 
+/// Returns the seconds since 1970 as PostgreSQL rounds them. Beyond 64 bits, it converts its own
+/// count, which begins in 2000.
+fn postgres_epoch(micros: i128) -> f64 {
+    let start = if micros < i128::from(i64::MAX) { 0 } else { i64::from(PG_EPOCH_DAYS) * DAY };
+    let since = i64::try_from(micros - i128::from(start)).unwrap_or(i64::MAX);
+    (int_to_float(since) + int_to_float(start)) / 1e6
+}
+
 fn date_part(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let is_of_day = matches!(args.get(1), Some(Datum::Time(_)));
     match args.get(1) {
         Some(Datum::Date(DATE_INFINITY | DATE_NEG_INFINITY)) => {}
-        Some(Datum::Date(days)) => checked(ctx, days_in_micros(*days)).map(drop)?,
+        Some(Datum::Date(days)) => SqlTimestamp::check_range(days_in_micros(*days))?,
         // PostgreSQL adds the fields as floats, and so rounds after each.
         Some(Datum::Interval(it))
             if ctx.is_postgres() && datetime::unit(str_at(args, 0)) == Some(Unit::Epoch) =>
@@ -220,7 +236,7 @@ fn date_part(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
             if scale == 3 { whole * 1e3 + part / 1e3 } else { whole + part / 1e6 }
         }
         Field::Scaled(micros, scale) => scaled(micros, scale).to_f64(),
-        Field::Epoch(micros) if ctx.is_postgres() => int_to_float(micros) / 1e6,
+        Field::Epoch(micros) if ctx.is_postgres() => postgres_epoch(micros),
         Field::Epoch(micros) => scaled(micros, 6).to_f64(),
         Field::Julian(day, time) => int_to_float(day) + int_to_float(time) / 1e6 / 86_400.0,
         Field::Infinite(value) => {
@@ -242,8 +258,8 @@ fn fixed_length(unit: Unit) -> Option<i64> {
 }
 
 /// Returns the days since 1970 at which the `unit` of a local time begins.
-fn first_day(unit: Unit, local: i64) -> Option<i64> {
-    let (date, days) = (Civil::from_micros(local), local.div_euclid(DAY));
+fn first_day(unit: Unit, local: i128) -> Option<i64> {
+    let (date, days) = (Civil::from_micros(local), civil::div_rem(local, DAY).0);
     let period =
         |length: i64| days_from_civil((date.year - 1).div_euclid(length) * length + 1, 1, 1);
     Some(match unit {
@@ -268,24 +284,28 @@ fn truncation_unit(args: &[Datum]) -> Result<Unit> {
 }
 
 fn truncate(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let (micros, has_zone) =
-        (micros_at(args, 1), matches!(args.get(1), Some(Datum::TimestampTz(_))));
+    let (time, has_zone) =
+        (timestamp_at(args, 1), matches!(args.get(1), Some(Datum::TimestampTz(_))));
     let typed = if has_zone { Datum::TimestampTz } else { Datum::Timestamp };
-    if is_infinite(micros) {
-        return Ok(typed(micros));
+    if time.is_infinite() {
+        return Ok(typed(time));
     }
     let named = args.get(2).map(|it| zone(ctx, it, ZoneSyntax::AtTimeZone)).transpose()?;
     let zone = has_zone.then(|| named.as_ref().unwrap_or(&ctx.env.format.zone));
-    let offset = zone.map_or(0, |it| i64::from(datetime::offset_seconds(it, micros)) * SECOND);
-    let (unit, local) = (truncation_unit(args)?, micros.saturating_add(offset));
+    let (unit, micros) = (truncation_unit(args)?, time.micros());
+    let local = zone.map_or(micros, |it| datetime::utc_to_local(it, micros));
     // Units below a day keep the offset, even in an hour that daylight saving time repeats.
     if let Some(length) = fixed_length(unit) {
-        return Ok(typed(micros - local.rem_euclid(length)));
+        let start = micros - i128::from(civil::div_rem(local, length).1);
+        if ctx.has_postgres_ranges() {
+            SqlTimestamp::check_range(start)?;
+        }
+        return Ok(typed(SqlTimestamp::unchecked(start)));
     }
     let unsupported =
         || SqlError::unsupported(format!("truncating to the unit \"{}\"", str_at(args, 0)));
-    let start = first_day(unit, local).ok_or_else(unsupported)? * DAY;
-    checked(ctx, zone.map_or(start, |it| datetime::local_to_utc(it, start))).map(typed)
+    let start = i128::from(first_day(unit, local).ok_or_else(unsupported)?) * i128::from(DAY);
+    SqlTimestamp::checked(zone.map_or(start, |it| datetime::local_to_utc(it, start))).map(typed)
 }
 
 fn truncate_interval(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {

@@ -127,6 +127,7 @@ impl Drafter<'_> {
                 };
                 if !is_released_value(&value) {
                     analyzer.is_new_definition = true;
+                    analyzer.gate_timestamp(&value)?;
                     analyzer.gate("an array with other bounds or dimensions")?;
                 }
                 column.missing = (!value.is_null()).then(|| encode_datum(&value));

@@ -8,10 +8,8 @@ use super::error::{InputResult, with_extensions};
 use super::iso;
 use super::keyword::Special;
 use super::lexer::{LexerOptions, Token, tokenize};
-use super::range::{
-    DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY, check_supported_timestamp,
-    check_timestamp, date_from_civil, micros_from_civil,
-};
+use super::range::{DATE_INFINITY, DATE_NEG_INFINITY, date_from_civil, micros_from_civil};
+use super::timestamp::SqlTimestamp;
 use super::zone::{Zone, offset_at_civil, offset_seconds};
 use crate::datum::civil::{Civil, SECOND};
 use crate::error::{Result, SqlError, SqlState};
@@ -55,28 +53,25 @@ pub fn parse_time_with_zone(
     Ok((local.micros, offset(local, zone, session_zone)))
 }
 
-/// Reads a TIMESTAMP (zone ignored) or TIMESTAMPTZ (zone applied, the session's if none is given)
-/// as microseconds since 1970-01-01.
+/// Reads a TIMESTAMP (zone ignored) or TIMESTAMPTZ (zone applied, the session's if none is given).
 pub fn parse_timestamp(
     text: &str,
     zone: Option<&TimeZone>,
     context: &DateTimeContext,
-) -> Result<i64> {
+) -> Result<SqlTimestamp> {
     let (local, given_zone) = match iso::parse(text) {
         Some((local, east)) => (local, east.map(Zone::Fixed)),
         None => match decode_in_zone(text, zone, context)? {
-            Decoded::Special(Special::Epoch) => return Ok(0),
-            Decoded::Special(Special::Infinity) => return Ok(TS_INFINITY),
-            Decoded::Special(Special::NegInfinity) => return Ok(TS_NEG_INFINITY),
+            Decoded::Special(Special::Epoch) => return Ok(SqlTimestamp::unchecked(0)),
+            Decoded::Special(Special::Infinity) => return Ok(SqlTimestamp::INFINITY),
+            Decoded::Special(Special::NegInfinity) => return Ok(SqlTimestamp::NEG_INFINITY),
             Decoded::Local(local, given_zone) => (local, given_zone),
         },
     };
     let east = zone.map_or(0, |session_zone| offset(local, given_zone, session_zone));
     let micros = micros_from_civil(local, east);
-    if context.strict {
-        check_supported_timestamp(micros)?;
-    }
-    micros.try_into().ok().and_then(check_timestamp).ok_or_else(|| out_of_range("timestamp", text))
+    SqlTimestamp::check_range(micros).map_err(|_| out_of_range("timestamp", text))?;
+    SqlTimestamp::unchecked(micros).unless_reserved()
 }
 
 /// Decodes a timestamp. With a zone, `now` is exactly `utc_now`, whatever `local_now` is.

@@ -27,6 +27,7 @@ mod posix;
 mod range;
 #[cfg(test)]
 mod tests;
+mod timestamp;
 pub(super) mod unit;
 mod zone;
 mod zone_input;
@@ -36,13 +37,12 @@ pub(crate) use input::parse_time;
 pub use input::{parse_date, parse_time_with_zone, parse_timestamp};
 pub use output::offset_text;
 pub(crate) use output::{format_date, format_time, format_timestamp};
-pub use range::{
-    DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY, check_supported_timestamp,
-    check_timestamp,
-};
+pub use range::{DATE_INFINITY, DATE_NEG_INFINITY};
+pub use timestamp::SqlTimestamp;
 pub use unit::{Unit, unit};
 pub use zone::{
-    fixed_zone, is_daylight_saving, local_to_utc, named_zones, offset_seconds, zone_abbreviation,
+    fixed_zone, is_daylight_saving, local_to_utc, named_zones, offset_seconds, utc_to_local,
+    zone_abbreviation,
 };
 pub use zone_input::{
     ZoneSyntax, is_zone_abbreviation, parse_zone, parse_zone_or_abbreviation, parse_zone_strict,

@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 
 use jiff::tz::TimeZone;
 
-use super::range::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
+use super::range::{DATE_INFINITY, DATE_NEG_INFINITY};
+use super::timestamp::SqlTimestamp;
 use super::zone::offset_seconds;
 use crate::datum::civil::{self, Civil, HOUR, MINUTE, SECOND};
 use crate::datum::interval::write_fraction;
@@ -49,14 +50,14 @@ pub(crate) fn format_time(out: &mut String, micros: i64) {
 }
 
 /// Writes a TIMESTAMP, or with a zone a TIMESTAMPTZ.
-pub(crate) fn format_timestamp(out: &mut String, micros: i64, zone: Option<&TimeZone>) {
-    match micros {
-        TS_INFINITY => return out.push_str("infinity"),
-        TS_NEG_INFINITY => return out.push_str("-infinity"),
+pub(crate) fn format_timestamp(out: &mut String, time: SqlTimestamp, zone: Option<&TimeZone>) {
+    match time {
+        SqlTimestamp::INFINITY => return out.push_str("infinity"),
+        SqlTimestamp::NEG_INFINITY => return out.push_str("-infinity"),
         _ => {}
     }
-    let offset = zone.map(|z| offset_seconds(z, micros));
-    let local = micros.saturating_add(i64::from(offset.unwrap_or(0)) * SECOND);
+    let offset = zone.map(|z| offset_seconds(z, time.micros()));
+    let local = time.micros() + i128::from(i64::from(offset.unwrap_or(0)) * SECOND);
     let civil = Civil::from_micros(local);
     let bc = write_date(out, civil.year, civil.month, civil.day);
     out.push(' ');

@@ -77,7 +77,7 @@ fn relative_words_follow_the_session() {
         assert_eq!(session.read(ty, text), expected, "{text}");
     }
     let later = DateTimeContext { utc_now: NOW + 1, ..session.context };
-    assert_eq!(parse_timestamp("now", Some(&session.zone), &later), Ok(NOW + 1));
+    assert_eq!(parse_timestamp("now", Some(&session.zone), &later), Ok((NOW + 1).into()));
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn each_syntax_reads_zones_in_its_own_way() {
     }
     assert_eq!(minutes(parse_zone("INTERVAL '-03:30'")), Some(-210));
     assert_eq!(minutes(parse_zone("5.75")), Some(345));
-    assert_eq!(local_to_utc(&parse_zone("UTC+1").unwrap(), 0), HOUR);
+    assert_eq!(local_to_utc(&parse_zone("UTC+1").unwrap(), 0), i128::from(HOUR));
     assert_eq!(["PST", "UTC", "CET", "z"].map(is_zone_abbreviation), [true, false, false, false]);
 }
 

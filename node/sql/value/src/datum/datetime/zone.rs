@@ -47,13 +47,13 @@ pub fn fixed_zone(seconds: i64) -> Option<TimeZone> {
 }
 
 /// Returns a zone's offset from UTC at an instant, in seconds.
-pub fn offset_seconds(zone: &TimeZone, utc_micros: i64) -> i32 {
-    zone.to_offset(instant(utc_micros.div_euclid(SECOND))).seconds()
+pub fn offset_seconds(zone: &TimeZone, utc_micros: impl Into<i128>) -> i32 {
+    zone.to_offset(instant(seconds_of(utc_micros))).seconds()
 }
 
 /// Returns a zone's abbreviation at an instant, such as `CST`.
-pub fn zone_abbreviation(zone: &TimeZone, utc_micros: i64) -> String {
-    zone.to_offset_info(instant(utc_micros.div_euclid(SECOND))).abbreviation().to_owned()
+pub fn zone_abbreviation(zone: &TimeZone, utc_micros: impl Into<i128>) -> String {
+    zone.to_offset_info(instant(seconds_of(utc_micros))).abbreviation().to_owned()
 }
 
 /// Lists the zones of the time zone database with their names.
@@ -64,15 +64,24 @@ pub fn named_zones() -> impl Iterator<Item = (String, TimeZone)> {
 }
 
 /// Whether a zone has daylight saving time at an instant.
-pub fn is_daylight_saving(zone: &TimeZone, utc_micros: i64) -> bool {
-    zone.to_offset_info(instant(utc_micros.div_euclid(SECOND))).dst().is_dst()
+pub fn is_daylight_saving(zone: &TimeZone, utc_micros: impl Into<i128>) -> bool {
+    zone.to_offset_info(instant(seconds_of(utc_micros))).dst().is_dst()
 }
 
 /// Converts a local time in a zone to UTC. As in PostgreSQL, a time that a clock change repeats
 /// takes the offset after the change, and a skipped time takes the offset before it.
-pub fn local_to_utc(zone: &TimeZone, local_micros: i64) -> i64 {
-    let east = offset_at_local(zone, local_micros.div_euclid(SECOND));
-    local_micros.saturating_sub(i64::from(east) * SECOND)
+pub fn local_to_utc(zone: &TimeZone, local_micros: i128) -> i128 {
+    let east = offset_at_local(zone, seconds_of(local_micros));
+    local_micros - i128::from(i64::from(east) * SECOND)
+}
+
+/// Converts an instant to the local time in a zone.
+pub fn utc_to_local(zone: &TimeZone, utc_micros: i128) -> i128 {
+    utc_micros + i128::from(i64::from(offset_seconds(zone, utc_micros)) * SECOND)
+}
+
+fn seconds_of(micros: impl Into<i128>) -> i64 {
+    civil::div_rem(micros.into(), SECOND).0
 }
 
 /// Returns the offset that [`local_to_utc`] applies, for a local time of any year.
