@@ -19,7 +19,7 @@ use std::slice;
 use std::time::Duration;
 
 use crdb_keys::{Key, layout};
-use crdb_kv::{LockMark, ReadOptions, TxnError};
+use crdb_kv::{LockMark, ReadOptions, Txn, TxnError};
 use crdb_proto::kv::{KeyValue, LockStrength, WaitPolicy};
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::regions::Locality;
@@ -28,6 +28,7 @@ use crdb_sql_runtime::kv::txn_error;
 use crdb_sqlfront::ast::LockStrength as Strength;
 use crdb_value::{Result, Retry, SqlError};
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 
 use crate::ExecCtx;
 use crate::txn::read_error;
@@ -132,7 +133,10 @@ async fn lock_read_rows(
     check_unchanged(ctx, &locked).await?;
     // A writer that takes no key locks could still delete the rows.
     let present = ctx.txn.kv()?.require_present(&locked).await.map_err(txn_error)?;
-    if present.contains(&false) { Err(changed_error()) } else { Ok(skipped) }
+    if present.contains(&false) {
+        return Err(unlock_missing(ctx, &locked, changed_error()).await);
+    }
+    Ok(skipped)
 }
 
 fn changed_error() -> SqlError {
@@ -151,8 +155,56 @@ pub(crate) async fn check_unchanged(ctx: &mut ExecCtx<'_>, rows: &[Key]) -> Resu
     let newly_locked = Vec::from_iter(rows.iter().filter(is_new).cloned());
     match kv.is_unchanged(&newly_locked).await.map_err(txn_error)? {
         true => Ok(()),
-        false => Err(changed_error()),
+        false => Err(unlock_missing(ctx, &newly_locked, changed_error()).await),
     }
+}
+
+/// Restarts the statement if one of `rows` is no longer at its key.
+pub(crate) async fn check_not_moved(ctx: &mut ExecCtx<'_>, rows: &[Key]) -> Result<()> {
+    if missing_rows(ctx.txn.kv()?, rows).await?.is_empty() {
+        return Ok(());
+    }
+    Err(unlock_missing(ctx, rows, changed_error()).await)
+}
+
+/// Returns the error for an attempt that `error` ended while it locked `rows`. If the statement
+/// runs again in this transaction, first releases its locks on those that no longer exist.
+///
+/// The next attempt inherits the locks of this one, which saves its place in their queues. But it
+/// does not need the key of a row that was deleted or moved, and others would wait for that.
+pub(crate) fn unlock_missing<'a>(
+    ctx: &'a mut ExecCtx<'_>,
+    rows: &'a [Key],
+    error: SqlError,
+) -> BoxFuture<'a, SqlError> {
+    let applies =
+        error.retry == Some(Retry::Conflict) && ctx.info.env.dialect.rules().has_postgres_locks;
+    let start = ctx.txn.first_attempt.filter(|_| applies);
+    let unlock = async move {
+        if let Some(start) = start
+            && ctx.txn.is_read_committed()?
+        {
+            let kv = ctx.txn.kv()?;
+            let mut keys = missing_rows(kv, rows).await?;
+            keys.extend(lock_keys_of(&keys));
+            kv.unlock_discarded(&keys, start).await;
+        }
+        Ok::<(), SqlError>(())
+    };
+    unlock.map(|unlocked| unlocked.err().unwrap_or(error)).boxed()
+}
+
+/// Returns those of `rows` that have no value now. The commit does not repeat this read.
+async fn missing_rows(kv: &mut Txn, rows: &[Key]) -> Result<Vec<Key>> {
+    // Beyond its limit, a presence read cannot be forgotten.
+    if !kv.can_require_present(rows) {
+        return Ok(Vec::new());
+    }
+    let before = kv.savepoint();
+    kv.release(before);
+    let present = kv.require_present(rows).await.map_err(txn_error)?;
+    kv.forget_presence_since(before);
+    Ok(rows.iter().zip(present).filter(|it| !it.1).map(|it| it.0.clone()).collect())
 }
 
 /// Takes shared key locks on the rows with the keys `rows`. Returns those that it skips.
@@ -162,10 +214,25 @@ pub(crate) async fn lock_shared(
     rows: &[Key],
     wait: LockWait,
 ) -> Result<Vec<Key>> {
-    let strength = LockStrength::LockShared;
-    if try_lock(ctx, &lock_keys_of(rows), strength, Duration::ZERO).await? {
-        return Ok(Vec::new());
+    match try_lock_shared(ctx, rows).await? {
+        true => Ok(Vec::new()),
+        false => lock_shared_contended(ctx, table, rows, wait).await,
     }
+}
+
+/// Whether the shared key locks of `rows` could be taken at once.
+pub(crate) async fn try_lock_shared(ctx: &mut ExecCtx<'_>, rows: &[Key]) -> Result<bool> {
+    try_lock(ctx, &lock_keys_of(rows), LockStrength::LockShared, Duration::ZERO).await
+}
+
+/// The rest of [`lock_shared`], after [`try_lock_shared`] has failed.
+pub(crate) async fn lock_shared_contended(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    rows: &[Key],
+    wait: LockWait,
+) -> Result<Vec<Key>> {
+    let strength = LockStrength::LockShared;
     // An own row lock is stronger, and the holder of the key lock may be waiting for it.
     let (mut wanted, now) = (Vec::new(), ctx.txn.kv()?.lock_mark());
     for row in rows {
@@ -199,7 +266,8 @@ async fn lock_exclusive(
     };
     ctx.txn.kv()?.unlock_span(&layout::index_span(table.id, table.primary.id), start).await;
     lock_contended(ctx, table, rows, (strength, wait)).await?;
-    Err(SqlError::retry(Retry::Conflict, "a row was locked FOR KEY SHARE"))
+    let error = SqlError::retry(Retry::Conflict, "a row was locked FOR KEY SHARE");
+    Err(unlock_missing(ctx, rows, error).await)
 }
 
 /// Whether a conflict only makes the session run the statement again.

@@ -176,4 +176,4 @@ macro_rules! scripts {
     };
 }
 
-scripts! { catalog states conflicts locking savepoints read_committed modes as_of implicit activity advisory queue deferred_locks savepoint_locks key_share_locks ddl ddl_alter ddl_locks ddl_schemas }
+scripts! { catalog states conflicts locking savepoints read_committed modes as_of implicit activity advisory queue deferred_locks savepoint_locks key_share_locks moved_row_locks ddl ddl_alter ddl_locks ddl_schemas }

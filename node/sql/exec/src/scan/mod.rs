@@ -44,7 +44,7 @@ use self::usage::count_scan;
 use super::ExecCtx;
 use super::batch::{retain_matching, row_count};
 use super::context::{LookupSizer, ScanKey};
-use super::key_lock::ReadLocks;
+use super::key_lock::{ReadLocks, unlock_missing};
 use super::txn::LookupResult;
 
 /// The operator for table scans and key lookups.
@@ -489,8 +489,12 @@ impl<'p> ScanOp<'p> {
     ) -> Result<Option<Vec<KeyValue>>> {
         let locks = ReadLocks::new(ctx, &self.scan.table, lock)?;
         let gets = build_gets(keys, locks.row);
-        let read = self.read_within_budget(ctx, gets, self.wait_policy).await?;
-        let Some(mut reply) = read else { return Ok(None) };
+        let mut reply = match self.read_within_budget(ctx, gets, self.wait_policy).await {
+            Ok(Some(reply)) => reply,
+            Ok(None) => return Ok(None),
+            Err(error) if may_wait(lock) => return Err(unlock_missing(ctx, keys, error).await),
+            Err(error) => return Err(error),
+        };
         let mut pairs = Vec::with_capacity(keys.len());
         for (i, key) in keys.iter().enumerate() {
             // The row does not exist, or SKIP LOCKED skipped it.
@@ -530,6 +534,11 @@ impl<'p> ScanOp<'p> {
             None => Ok(true),
         }
     }
+}
+
+/// Whether a read with `lock` waits for the locks of other transactions.
+fn may_wait(lock: Option<RowLock>) -> bool {
+    lock.is_some_and(|it| it.wait == LockWait::Block)
 }
 
 /// Returns the gets for `keys`.
@@ -584,7 +593,10 @@ pub(super) async fn read_point(
     let locks = ReadLocks::new(ctx, &scan.table, scan.lock)?;
     let mut batch = Batch::new();
     batch.get_locked(key.clone(), locks.row, false);
-    let mut reply = ctx.txn.read_locking(batch, scan.lock, &scan.table).await?;
+    let mut reply = match ctx.txn.read_locking(batch, scan.lock, &scan.table).await {
+        Err(error) if may_wait(scan.lock) => return Err(unlock_missing(ctx, &[key], error).await),
+        read => read?,
+    };
     let Some(value) = reply.value(0)? else { return Ok(None) };
     let row = RowDecoder::new(&scan.table, &scan.needed).decode(&key, &value)?;
     if let Some(filter) = &scan.filter

@@ -30,7 +30,10 @@ use crdb_value::{Datum, Result, Row, RowMap, RowSet, SqlError, SqlState, SqlType
 
 use super::entries::RowChange;
 use crate::ExecCtx;
-use crate::key_lock::{can_restart, check_unchanged, lock_shared, shares_keys};
+use crate::key_lock::{
+    can_restart, check_not_moved, check_unchanged, lock_shared, lock_shared_contended, shares_keys,
+    try_lock_shared,
+};
 use crate::pending_keys::{DeferredChecks, KeyChecks, KeyEvent};
 use crate::scan::ScanOp;
 
@@ -237,12 +240,20 @@ async fn retain_new_orphans(
         let rows = find_row_keys(ctx, probe, &chunk).await?;
         let mut row_keys = Vec::from_iter(rows.values().cloned());
         row_keys.sort();
-        lock_shared(ctx, table, &row_keys, LockWait::Block).await?;
+        let waits = !try_lock_shared(ctx, &row_keys).await?;
+        if waits {
+            lock_shared_contended(ctx, table, &row_keys, LockWait::Block).await?;
+        }
         let (found, absent): (Vec<_>, Vec<_>) =
             chunk.into_iter().zip(witnesses).partition(|(value, _)| rows.contains_key(value));
         let (found, witnesses): (Vec<Row>, Vec<Key>) = found.into_iter().unzip();
         // A row may have gone since the snapshot, above all during a wait for its lock.
         let present = ctx.txn.kv()?.require_present(&witnesses).await.map_err(txn_error)?;
+        // A row that got another primary key keeps its witness in a secondary index, but has
+        // another key lock.
+        if waits && probe.scan.index().is_some() && !present.contains(&false) && can_restart(ctx)? {
+            check_not_moved(ctx, &row_keys).await?;
+        }
         orphans.extend(absent.into_iter().map(|(value, _)| value));
         orphans.extend(found.into_iter().zip(present).filter(|it| !it.1).map(|it| it.0));
     }
