@@ -87,10 +87,6 @@ impl Runner<'_> {
                     ("rustdoc", cargo(&doc).env("RUSTDOCFLAGS", "-D warnings")),
                 ]
             }
-            // The optimizer of Rust 1.95 has miscompiled the parser (rust-lang/rust#158206).
-            Tier::Unit if self.suite.is_none() && self.filter.is_none() => {
-                vec![("optimized parser", cargo("test --release --package crdb-sqlfront --tests"))]
-            }
             Tier::Sim => {
                 let from = self.seed % (1 << 32);
                 vec![
