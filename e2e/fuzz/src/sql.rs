@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crdb_sqlfront::ast::{CopyFormat, CopyOptions};
+use crdb_sqlfront::ast::{CopyFormat, CopyHeader, CopyOptions};
 use crdb_sqlfront::{Template, parse, parse_expression};
 use crdb_value::copy::{Format, Reader};
 use crdb_value::{FormatSettings, SqlError, SqlType};
@@ -63,7 +63,7 @@ fn read_copy(selector: u8, data: &[u8], chunk: usize) -> (Vec<String>, bool) {
     let is_csv = selector & 0x10 != 0;
     let options = CopyOptions {
         format: if is_csv { CopyFormat::Csv } else { CopyFormat::Text },
-        header: selector & 0x20 != 0,
+        header: if selector & 0x20 == 0 { CopyHeader::Absent } else { CopyHeader::Present },
         escape: (is_csv && selector & 0x40 != 0).then(|| "\\".to_owned()),
         ..CopyOptions::default()
     };
@@ -73,7 +73,7 @@ fn read_copy(selector: u8, data: &[u8], chunk: usize) -> (Vec<String>, bool) {
         columns.remove(0);
     }
     let types: Vec<SqlType> = columns.iter().map(|(_, ty)| *ty).collect();
-    let format = Format::new(&options).expect("the options are valid");
+    let format = Format::new(&options, true).expect("the options are valid");
     let (mut reader, settings) =
         (Reader::new(format, "t", columns, 1 << 20), FormatSettings::default());
     let mut values = Vec::new();

@@ -59,6 +59,12 @@ async fn scripts_rows_and_zones_load_from_utf16_with_cr() -> Result<()> {
     let (ok, text) = crdb(&node, dir, &["sql", "-e", "\\copy t FROM ended.csv CSV"]).await?;
     ensure!(ok && text.starts_with("COPY 1\n") && text.contains("line 2 was not loaded"), "{text}");
 
+    fs::write(dir.join("quoted.csv"), utf16_with_cr("id,name\n12,\"\"\n"))?;
+    let load = "\\copy t FROM quoted.csv (FORMAT csv, HEADER MATCH, FORCE_NULL (name))";
+    let save = "\\copy (SELECT * FROM t WHERE id = 12) TO stdout CSV FORCE QUOTE *";
+    let (ok, text) = crdb(&node, dir, &["sql", "-e", load, "-e", save]).await?;
+    ensure!(ok && text == "COPY 1\n\"12\",\n", "{text}");
+
     fs::write(dir.join("zone.yaml"), utf16_with_cr("num_replicas: 1\ngc:\n  ttlseconds: 700"))?;
     let (ok, text) = crdb(&node, dir, &["zone", "set", "defaultdb.t", "-f", "zone.yaml"]).await?;
     ensure!(ok && text.contains("ttlseconds: 700\n"), "{text}");

@@ -52,7 +52,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("ALTER USER", "ALTER {USER | ROLE} name option ...\n    option: as in CREATE USER"),
     (
         "COPY",
-        "COPY table [(column, ...)] FROM STDIN [option ...]\nCOPY {table [(column, ...)] | (query)} TO STDOUT [option ...]\n\\copy table [(column, ...)] FROM {'file' | stdin | pstdin} [option ...]\n\\copy {table [(column, ...)] | (query)} TO {'file' | stdout} [option ...]\n    option: CSV | HEADER | DELIMITER 'c' | NULL 'text' | QUOTE 'c' | ESCAPE 'c'\n    or all as WITH (FORMAT csv, HEADER, DELIMITER 'c', ...)",
+        "COPY table [(column, ...)] FROM STDIN [option ...]\nCOPY {table [(column, ...)] | (query)} TO STDOUT [option ...]\n\\copy table [(column, ...)] FROM {'file' | stdin | pstdin} [option ...]\n\\copy {table [(column, ...)] | (query)} TO {'file' | stdout} [option ...]\n    option: CSV | HEADER | DELIMITER 'c' | NULL 'text' | QUOTE 'c' | ESCAPE 'c'\n        | FORCE QUOTE {column, ... | *} | FORCE [NOT] NULL column, ...\n    or all as WITH (FORMAT csv, HEADER [MATCH], FORCE_NULL (column, ...), ...)",
     ),
     ("CREATE DATABASE", "CREATE DATABASE [IF NOT EXISTS] name"),
     (

@@ -38,6 +38,8 @@ pub enum ParseErrorKind {
     NumberOutOfRange,
     /// 22021: invalid UTF-8, or a NUL byte.
     InvalidEncoding,
+    /// 22023: an option with an argument of the wrong kind.
+    InvalidParameterValue,
     /// 42P02: a parameter number out of range.
     UndefinedParameter,
     /// 42P11: contradictory options of a cursor.
@@ -55,6 +57,7 @@ impl ParseErrorKind {
             ParseErrorKind::InvalidText => "22P02",
             ParseErrorKind::NumberOutOfRange => "22003",
             ParseErrorKind::InvalidEncoding => "22021",
+            ParseErrorKind::InvalidParameterValue => "22023",
             ParseErrorKind::UndefinedParameter => "42P02",
             ParseErrorKind::InvalidCursorDefinition => "42P11",
         }

@@ -150,13 +150,68 @@ fn refuse_generated(column: &ColumnDesc) -> Result<()> {
         .with_detail("Generated columns cannot be used in COPY."))
 }
 
+/// Resolves a column that a COPY of `table` names.
+fn named_column<'a>(
+    table: &str,
+    columns: &'a [ColumnDesc],
+    name: &ast::Ident,
+) -> Result<&'a ColumnDesc> {
+    let column = columns.iter().find(|it| it.name == name.value && it.is_public());
+    let column = column.ok_or_else(|| {
+        let message = format!("column \"{}\" of relation \"{table}\" does not exist", name.value);
+        SqlError::new(SqlState::UNDEFINED_COLUMN, message).with_position(name.pos.0)
+    })?;
+    refuse_generated(column)?;
+    Ok(column)
+}
+
+/// Resolves the column list of a COPY of `table`.
+fn named_columns(
+    table: &str,
+    columns: &[ColumnDesc],
+    names: &[ast::Ident],
+) -> Result<Vec<ColumnDesc>> {
+    let mut found: Vec<ColumnDesc> = Vec::new();
+    for name in names {
+        let column = named_column(table, columns, name)?;
+        if found.iter().any(|known| known.id == column.id) {
+            let message = format!("column \"{}\" specified more than once", column.name);
+            return Err(
+                SqlError::new(SqlState::DUPLICATE_COLUMN, message).with_position(name.pos.0)
+            );
+        }
+        found.push(column.clone());
+    }
+    Ok(found)
+}
+
+/// The query that a COPY ... TO runs.
+struct CopySource {
+    query: String,
+    /// The name and all columns of the table, if the COPY names one.
+    table: Option<(String, Vec<ColumnDesc>)>,
+}
+
+impl CopySource {
+    /// Fails unless the COPY could have listed `name`, which is not a column of the query.
+    fn check_other_column(&self, name: &ast::Ident) -> Result<()> {
+        let Some((table, columns)) = &self.table else {
+            let message = format!("column \"{}\" does not exist", name.value);
+            return Err(
+                SqlError::new(SqlState::UNDEFINED_COLUMN, message).with_position(name.pos.0)
+            );
+        };
+        named_column(table, columns, name).map(drop)
+    }
+}
+
 impl Session {
-    /// Returns the select list for a COPY ... TO of a table.
-    async fn copied_list(
+    /// Returns the query for a COPY ... TO of a table.
+    async fn table_source(
         &mut self,
         name: &ast::ObjectName,
         named: &[ast::Ident],
-    ) -> Result<String> {
+    ) -> Result<CopySource> {
         let mut list: Vec<String> = named.iter().map(ToString::to_string).collect();
         // The query reports a failed transaction, or a name that is not a table's.
         let snapshot = self.begin_statement().await.ok();
@@ -168,24 +223,27 @@ impl Session {
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message)
                 .with_hint("Try the COPY (SELECT ...) TO variant."));
         }
-        let columns = table.map_or(&[][..], |it| it.columns());
-        if columns.iter().any(|it| it.generated.is_some()) {
-            let is_named = |it: &&ColumnDesc| named.iter().any(|name| name.value == it.name);
-            columns.iter().filter(is_named).try_for_each(refuse_generated)?;
-            if named.is_empty() {
-                let names =
-                    copied_columns(columns).map(|it| crdb_value::names::quote_ident(&it.name));
-                return Ok(names.collect::<Vec<_>>().join(", "));
-            }
+        // The released dialects let a column be listed twice.
+        if let Some(table) = table.filter(|_| self.info.env.format.semantics.is_postgres()) {
+            named_columns(table.name(), table.columns(), named)?;
         }
-        list.extend(named.is_empty().then(|| "*".to_owned()));
-        Ok(list.join(", "))
+        let columns = table.map_or(&[][..], |it| it.columns());
+        let is_named = |it: &&ColumnDesc| named.iter().any(|name| name.value == it.name);
+        columns.iter().filter(is_named).try_for_each(refuse_generated)?;
+        if named.is_empty() && columns.iter().any(|it| it.generated.is_some()) {
+            list.extend(copied_columns(columns).map(|it| crdb_value::names::quote_ident(&it.name)));
+        } else if named.is_empty() {
+            list.push("*".to_owned());
+        }
+        Ok(CopySource {
+            query: format!("SELECT {} FROM {name}", list.join(", ")),
+            table: table.map(|it| (it.name().to_owned(), columns.to_vec())),
+        })
     }
 
     /// Begins a COPY ... FROM STDIN.
     pub async fn copy_in(&mut self, copy: &ast::Copy) -> Result<CopyIn> {
         let listed = self.register_copy(copy);
-        let format = Format::new(&copy.options)?;
         let CopyTarget::Table(name, named) = &copy.target else {
             return Err(SqlError::syntax("COPY FROM STDIN takes a table"));
         };
@@ -197,29 +255,7 @@ impl Session {
         table.refuse_materialized("copy to")?;
         let table = table.check(&self.info.env.rights, Access::AnyColumn(INSERT));
         let table = table.inspect_err(|error| self.audit_refusal(error))?;
-        let mut columns: Vec<ColumnDesc> = Vec::new();
-        for ident in named {
-            let column = table.column_index(&ident.value).and_then(|at| table.columns.get(at));
-            let column = column.ok_or_else(|| {
-                SqlError::new(
-                    SqlState::UNDEFINED_COLUMN,
-                    format!(
-                        "column \"{}\" of relation \"{}\" does not exist",
-                        ident.value, table.name
-                    ),
-                )
-                .with_position(ident.pos.0)
-            })?;
-            refuse_generated(column)?;
-            if columns.iter().any(|known| known.id == column.id) {
-                return Err(SqlError::new(
-                    SqlState::DUPLICATE_COLUMN,
-                    format!("column \"{}\" specified more than once", column.name),
-                )
-                .with_position(ident.pos.0));
-            }
-            columns.push(column.clone());
-        }
+        let mut columns = named_columns(&table.name, &table.columns, named)?;
         // A hidden row id gets its default, as in an INSERT without a list of columns.
         if named.is_empty() {
             columns.extend(copied_columns(&table.columns).cloned());
@@ -231,6 +267,10 @@ impl Session {
         let ids = columns.iter().map(|it| it.id).collect();
         let allowed = self.info.env.rights.check_columns(table.id, INSERT, &ids);
         allowed.inspect_err(|error| self.audit_refusal(error))?;
+        let copied: Vec<&str> = columns.iter().map(|it| it.name.as_str()).collect();
+        let check_other = |it: &ast::Ident| named_column(&table.name, &table.columns, it).map(drop);
+        let format = Format::new(&copy.options, true)?;
+        let format = format.with_columns(&copy.options, &copied, &check_other)?;
         self.record_accesses(&snapshot, [(table.id, INSERT), (table.id, 0)].into_iter());
         let names: Vec<String> =
             columns.iter().map(|it| crdb_value::names::quote_ident(&it.name)).collect();
@@ -345,19 +385,20 @@ impl Session {
         last: bool,
     ) -> Result<CopyOut> {
         let listed = CopyGuard(self.register_copy(copy));
-        let format = Format::new(&copy.options)?;
-        let text = match &copy.target {
-            CopyTarget::Query(query) => query.to_string(),
-            CopyTarget::Table(name, named) => {
-                format!("SELECT {} FROM {name}", self.copied_list(name, named).await?)
-            }
+        let source = match &copy.target {
+            CopyTarget::Query(query) => CopySource { query: query.to_string(), table: None },
+            CopyTarget::Table(name, named) => self.table_source(name, named).await?,
         };
-        let parsed = parse_one(&text)?;
+        let parsed = parse_one(&source.query)?;
         let prepared = Arc::new(self.prepare(&Arc::new(parsed), &[]).await?);
         let columns = prepared.columns.clone().unwrap_or_default();
+        let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
+        // The options are checked first, because the query may write and commit.
+        let check_other = |it: &ast::Ident| source.check_other_column(it);
+        let format = Format::new(&copy.options, false)?;
+        let format = format.with_columns(&copy.options, &names, &check_other)?;
         let answer = self.execute_streaming(&prepared, &[], cancel, last).await?;
-        let header = format.header.then(|| {
-            let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
+        let header = format.has_header().then(|| {
             let mut line = Vec::new();
             write_header(&mut line, &format, &names);
             line

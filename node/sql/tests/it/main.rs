@@ -14,6 +14,7 @@ mod backup_statements;
 mod bank;
 mod batches;
 mod catalog_cost;
+mod copy_options;
 mod ddl_race;
 mod deadlocks;
 mod distinct_rows;

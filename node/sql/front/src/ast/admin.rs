@@ -4,6 +4,7 @@ use std::fmt::{self, Display, Formatter, Write as _};
 
 use super::list::list;
 use super::{CancelIds, Expr, Ident, ObjectName, Pos, Query, TableOrIndex};
+use crate::limits::NAME_BYTES_MAX;
 
 /// `ALTER TABLE | INDEX t[@i] SPLIT AT rows [WITH EXPIRATION at]`.
 #[derive(Clone, Debug)]
@@ -135,6 +136,27 @@ pub enum CopyFormat {
     Binary,
 }
 
+/// The option `HEADER` of a COPY.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum CopyHeader {
+    /// The first line is a row.
+    #[default]
+    Absent,
+    /// The first line names the columns.
+    Present,
+    /// `HEADER MATCH`: the first line must name exactly the copied columns.
+    Match,
+}
+
+/// The columns of the option `FORCE_QUOTE`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ForceQuote {
+    /// `*`.
+    All,
+    /// A list that is not empty.
+    Columns(Vec<Ident>),
+}
+
 /// The options of a COPY, as written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CopyOptions {
@@ -145,11 +167,17 @@ pub struct CopyOptions {
     /// `NULL`.
     pub null: Option<String>,
     /// `HEADER`.
-    pub header: bool,
+    pub header: CopyHeader,
     /// `QUOTE`.
     pub quote: Option<String>,
     /// `ESCAPE`.
     pub escape: Option<String>,
+    /// `FORCE_QUOTE`.
+    pub force_quote: Option<ForceQuote>,
+    /// The columns of `FORCE_NOT_NULL`.
+    pub force_not_null: Vec<Ident>,
+    /// The columns of `FORCE_NULL`.
+    pub force_null: Vec<Ident>,
 }
 
 impl Display for SplitAt {
@@ -233,6 +261,17 @@ fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
+/// Formats a COPY option with its columns, if it has any.
+fn column_option(option: &str, columns: &[Ident]) -> Option<String> {
+    // A column may be written as a string, which need not be a valid identifier.
+    let name = |column: &Ident| match column.value.len() {
+        1..=NAME_BYTES_MAX => column.to_string(),
+        _ => quoted(&column.value),
+    };
+    let names: Vec<String> = columns.iter().map(name).collect();
+    (!names.is_empty()).then(|| format!("{option} ({})", names.join(", ")))
+}
+
 impl Display for Copy {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("COPY ")?;
@@ -263,9 +302,17 @@ impl Display for Copy {
         ] {
             words.extend(value.as_ref().map(|value| format!("{name} {}", quoted(value))));
         }
-        if options.header {
-            words.push("HEADER true".to_owned());
+        match options.header {
+            CopyHeader::Absent => {}
+            CopyHeader::Present => words.push("HEADER true".to_owned()),
+            CopyHeader::Match => words.push("HEADER match".to_owned()),
         }
+        words.extend(options.force_quote.as_ref().and_then(|it| match it {
+            ForceQuote::All => Some("FORCE_QUOTE *".to_owned()),
+            ForceQuote::Columns(columns) => column_option("FORCE_QUOTE", columns),
+        }));
+        words.extend(column_option("FORCE_NOT_NULL", &options.force_not_null));
+        words.extend(column_option("FORCE_NULL", &options.force_null));
         if words.is_empty() { Ok(()) } else { write!(f, " WITH ({})", words.join(", ")) }
     }
 }

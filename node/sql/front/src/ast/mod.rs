@@ -62,8 +62,8 @@ pub use access::{
     AccessStatement, AuditTarget, Grant, GrantAction, OptionValue, RoleOptions, RoleSpec,
 };
 pub use admin::{
-    AddPrimaryKey, Cancel, CancelKind, Copy, CopyFormat, CopyOptions, CopyTarget, RangeIds,
-    Relocate, Scatter, SplitAt, UnsplitAt,
+    AddPrimaryKey, Cancel, CancelKind, Copy, CopyFormat, CopyHeader, CopyOptions, CopyTarget,
+    ForceQuote, RangeIds, Relocate, Scatter, SplitAt, UnsplitAt,
 };
 pub use alter::{
     AlterRelation, AlterTable, AlterTableAction, AlteredKind, ColumnChange, RelationChange,

@@ -1,8 +1,10 @@
 //! Parsing of COPY.
 
 use super::cursor::Cursor;
-use crate::ast::{Copy, CopyFormat, CopyOptions, CopyTarget, Statement};
-use crate::error::{ParseError, Result};
+use crate::ast::{
+    Copy, CopyFormat, CopyHeader, CopyOptions, CopyTarget, ForceQuote, Ident, Pos, Statement,
+};
+use crate::error::{ParseError, ParseErrorKind, Result};
 use crate::lexer::Token;
 
 /// Parses a COPY statement.
@@ -35,19 +37,16 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
             _ => cursor.syntax_here(),
         };
     }
-    let mut options = CopyOptions::default();
+    let (mut options, mut seen) = (CopyOptions::default(), SeenOptions::default());
     if binary {
+        seen.add(cursor, "FORMAT", pos)?;
         options.format = CopyFormat::Binary;
     }
-    let with = cursor.eat_word("WITH");
+    cursor.eat_word("WITH");
     if cursor.at(Token::LParen) {
-        option_list(cursor, &mut options)?;
+        option_list(cursor, &mut options, &mut seen)?;
     } else {
-        let before = cursor.at_end();
-        legacy_options(cursor, &mut options)?;
-        if with && before {
-            return cursor.syntax_here();
-        }
+        legacy_options(cursor, &mut options, &mut seen)?;
     }
     if cursor.at_word("WHERE") {
         return Err(ParseError::unsupported("COPY ... WHERE", cursor.pos()));
@@ -80,13 +79,34 @@ fn query(cursor: &mut Cursor<'_>) -> Result<Box<Statement>> {
     Ok(query)
 }
 
+/// The names of the options that a COPY has given so far.
+#[derive(Default)]
+struct SeenOptions(Vec<String>);
+
+impl SeenOptions {
+    /// Records an option, and fails if it is repeated. In CockroachDB's grammar only the FORCE
+    /// options fail, because releases have let the last value of the others win.
+    fn add(&mut self, cursor: &Cursor<'_>, name: &str, pos: Pos) -> Result<()> {
+        if !self.0.iter().any(|it| it == name) {
+            self.0.push(name.to_owned());
+        } else if cursor.is_postgres() || name.starts_with("FORCE_") {
+            return Err(ParseError::syntax("conflicting or redundant options", pos));
+        }
+        Ok(())
+    }
+}
+
 /// Parses `(FORMAT csv, HEADER true, ...)`.
-fn option_list(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()> {
+fn option_list(
+    cursor: &mut Cursor<'_>,
+    options: &mut CopyOptions,
+    seen: &mut SeenOptions,
+) -> Result<()> {
     cursor.expect(Token::LParen)?;
     loop {
         let pos = cursor.pos();
-        let Some(name) = cursor.peek_word() else { return cursor.syntax_here() };
-        cursor.next();
+        let name = option_name(cursor)?;
+        seen.add(cursor, &name, pos)?;
         match name.as_str() {
             "FORMAT" => {
                 let format = cursor.setting_text()?;
@@ -103,9 +123,19 @@ fn option_list(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()>
             "NULL" => options.null = Some(cursor.setting_text()?),
             "QUOTE" => options.quote = Some(cursor.setting_text()?),
             "ESCAPE" => options.escape = Some(cursor.setting_text()?),
-            "HEADER" => options.header = bool_option(cursor)?,
+            "HEADER" => options.header = header(cursor)?,
+            "FORCE_QUOTE" if cursor.eat(Token::Star) => options.force_quote = Some(ForceQuote::All),
+            "FORCE_QUOTE" => {
+                options.force_quote = Some(ForceQuote::Columns(column_list(cursor, &name, pos)?));
+            }
+            "FORCE_NOT_NULL" => options.force_not_null = column_list(cursor, &name, pos)?,
+            "FORCE_NULL" => options.force_null = column_list(cursor, &name, pos)?,
             // FREEZE is ignored: rows always become visible when their transaction commits.
-            "FREEZE" => drop(bool_option(cursor)?),
+            "FREEZE" => {
+                if boolean(&option_value(cursor)?).is_none() {
+                    return Err(ParseError::syntax("freeze requires a Boolean value", pos));
+                }
+            }
             "ENCODING" => encoding(cursor)?,
             _ => return Err(ParseError::unsupported(format!("COPY option {name}"), pos)),
         }
@@ -116,20 +146,65 @@ fn option_list(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()>
     cursor.expect(Token::RParen)
 }
 
-/// Parses the value of a boolean option, which defaults to true.
-fn bool_option(cursor: &mut Cursor<'_>) -> Result<bool> {
-    if matches!(cursor.peek_nth(0), Token::Comma | Token::RParen) {
-        return Ok(true);
-    }
+/// Parses the name of an option, and returns it in upper case. In quotes it must be lower case.
+fn option_name(cursor: &mut Cursor<'_>) -> Result<String> {
     let pos = cursor.pos();
-    let text = cursor.setting_text()?;
-    match text.to_ascii_lowercase().as_str() {
-        "true" | "on" | "1" => Ok(true),
-        "false" | "off" | "0" => Ok(false),
-        _ => Err(ParseError::unsupported(
-            format!("{text} as the value of a boolean COPY option"),
-            pos,
-        )),
+    let name = cursor.word_text()?;
+    if name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        return Err(ParseError::syntax(format!("option \"{name}\" not recognized"), pos));
+    }
+    Ok(name.to_ascii_uppercase())
+}
+
+/// Parses the value of an option, which defaults to true, and folds it to lower case.
+fn option_value(cursor: &mut Cursor<'_>) -> Result<String> {
+    if matches!(cursor.peek_nth(0), Token::Comma | Token::RParen) {
+        return Ok("true".to_owned());
+    }
+    Ok(cursor.setting_text()?.to_ascii_lowercase())
+}
+
+fn boolean(value: &str) -> Option<bool> {
+    match value {
+        "true" | "on" | "1" => Some(true),
+        "false" | "off" | "0" => Some(false),
+        _ => None,
+    }
+}
+
+/// Parses the value of HEADER.
+fn header(cursor: &mut Cursor<'_>) -> Result<CopyHeader> {
+    let pos = cursor.pos();
+    let value = option_value(cursor)?;
+    match boolean(&value) {
+        Some(true) => Ok(CopyHeader::Present),
+        Some(false) => Ok(CopyHeader::Absent),
+        None if value == "match" => Ok(CopyHeader::Match),
+        None => Err(ParseError::syntax("header requires a Boolean value or \"match\"", pos)),
+    }
+}
+
+/// Parses the `(column, ...)` of the option at `pos`.
+fn column_list(cursor: &mut Cursor<'_>, option: &str, pos: Pos) -> Result<Vec<Ident>> {
+    if cursor.at(Token::LParen) {
+        return cursor.parenthesized(listed_column);
+    }
+    // Any option takes `*` or a single value without a syntax error.
+    if !cursor.eat(Token::Star) {
+        option_value(cursor)?;
+    }
+    let option = option.to_ascii_lowercase();
+    let message = format!("argument to option \"{option}\" must be a list of column names");
+    Err(ParseError::new(ParseErrorKind::InvalidParameterValue, message, pos))
+}
+
+/// Parses an item of an option's list, which may also be a string or a Boolean keyword.
+fn listed_column(cursor: &mut Cursor<'_>) -> Result<Ident> {
+    let pos = cursor.pos();
+    match cursor.peek_nth(0) {
+        Token::String => Ok(Ident { value: cursor.setting_text()?, quoted: true, pos }),
+        _ if cursor.at_any_word(&["TRUE", "FALSE", "ON"]) => cursor.any_ident(),
+        _ => cursor.ident(),
     }
 }
 
@@ -143,7 +218,11 @@ fn encoding(cursor: &mut Cursor<'_>) -> Result<()> {
 }
 
 /// Parses the legacy option syntax, such as `CSV HEADER DELIMITER AS ';'`.
-fn legacy_options(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()> {
+fn legacy_options(
+    cursor: &mut Cursor<'_>,
+    options: &mut CopyOptions,
+    seen: &mut SeenOptions,
+) -> Result<()> {
     loop {
         let pos = cursor.pos();
         let Some(name) = cursor.peek_word() else { return Ok(()) };
@@ -151,6 +230,17 @@ fn legacy_options(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<
             return Ok(());
         }
         cursor.next();
+        let option = match name.as_str() {
+            "FORCE" => {
+                let option = legacy_force(cursor, options)?;
+                seen.add(cursor, option, pos)?;
+                continue;
+            }
+            "CSV" | "BINARY" => "FORMAT",
+            "DELIMITERS" => "DELIMITER",
+            other => other,
+        };
+        seen.add(cursor, option, pos)?;
         let mut text = || {
             cursor.eat_word("AS");
             cursor.setting_text()
@@ -158,7 +248,7 @@ fn legacy_options(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<
         match name.as_str() {
             "CSV" => options.format = CopyFormat::Csv,
             "BINARY" => options.format = CopyFormat::Binary,
-            "HEADER" => options.header = true,
+            "HEADER" => options.header = CopyHeader::Present,
             "FREEZE" => {}
             "DELIMITER" | "DELIMITERS" => options.delimiter = Some(text()?),
             "NULL" => options.null = Some(text()?),
@@ -168,4 +258,22 @@ fn legacy_options(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<
             _ => return Err(ParseError::unsupported(format!("COPY option {name}"), pos)),
         }
     }
+}
+
+/// Parses what follows FORCE in the legacy syntax, and returns the option's name.
+fn legacy_force(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<&'static str> {
+    if cursor.eat_word("QUOTE") {
+        options.force_quote = Some(match cursor.eat(Token::Star) {
+            true => ForceQuote::All,
+            false => ForceQuote::Columns(cursor.comma_separated(Cursor::ident)?),
+        });
+        return Ok("FORCE_QUOTE");
+    }
+    let (option, columns) = match cursor.eat_word("NOT") {
+        true => ("FORCE_NOT_NULL", &mut options.force_not_null),
+        false => ("FORCE_NULL", &mut options.force_null),
+    };
+    cursor.expect_word("NULL")?;
+    *columns = cursor.comma_separated(Cursor::ident)?;
+    Ok(option)
 }

@@ -43,7 +43,7 @@ pub(super) fn write(
     quoting: Quoting,
     alone: bool,
 ) {
-    let Quoting { quote, escape } = quoting;
+    let quote = quoting.quote;
     let special =
         |byte: u8| byte == format.delimiter || byte == quote || byte == b'\n' || byte == b'\r';
     // Unquoted at the start of the data, U+FEFF would be read as a byte order mark.
@@ -51,8 +51,14 @@ pub(super) fn write(
         field == format.null || field.starts_with('\u{feff}') || (alone && field == "\\.");
     if !is_ambiguous && !field.bytes().any(special) {
         out.extend_from_slice(field.as_bytes());
-        return;
+    } else {
+        write_quoted(out, field, quoting);
     }
+}
+
+/// Appends a field in quotes.
+pub(super) fn write_quoted(out: &mut Vec<u8>, field: &str, quoting: Quoting) {
+    let Quoting { quote, escape } = quoting;
     out.push(quote);
     for byte in field.bytes() {
         if byte == quote || byte == escape {

@@ -86,6 +86,11 @@ impl RecordSplitter {
         }
     }
 
+    /// Whether the end of the stream was marked.
+    pub(super) fn has_ended(&self) -> bool {
+        self.ended
+    }
+
     /// Returns the next complete record. The last one needs no line end.
     pub(super) fn next(&mut self) -> Result<Option<RawRecord<'_>>> {
         let end = match self.find_end()? {

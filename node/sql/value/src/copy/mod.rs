@@ -14,6 +14,8 @@
 
 mod binary;
 mod csv;
+mod force;
+mod header;
 mod hints;
 mod lines;
 mod options;

@@ -1,8 +1,10 @@
 //! Parsing of a COPY stream into typed rows.
 
+use crdb_sqlfront::ast::CopyHeader;
+
 use super::binary::TupleSplitter;
 use super::lines::{self, RecordSplitter};
-use super::{Field, Format, bad_format, csv, hints, text};
+use super::{Field, Format, bad_format, csv, header, hints, text};
 use crate::datum::{Datum, FormatSettings, Interval};
 use crate::error::Result;
 use crate::types::SqlType;
@@ -128,9 +130,22 @@ impl Reader {
             let number = *line + 1;
             let here = || format!("COPY {table}, line {number}");
             let record = lines.next().map_err(|error| error.with_context(here()))?;
-            let Some(record) = record else { return Ok(false) };
+            // As in PostgreSQL, a missing header is compared like an empty one.
+            let check_missing_header = || match (number, format.header) {
+                (1, CopyHeader::Match) => header::read("", format, columns)
+                    .map(drop)
+                    .map_err(|error| error.with_context(here())),
+                _ => Ok(()),
+            };
+            let Some(record) = record else {
+                if lines.has_ended() {
+                    check_missing_header()?;
+                }
+                return Ok(false);
+            };
             *line = number;
             if record.text == "\\." {
+                check_missing_header()?;
                 *ended = true;
                 break;
             }
@@ -139,18 +154,17 @@ impl Reader {
             if record.has_bare_cr && columns.len() == 1 {
                 return Err(lines::mixed_line_ends("carriage return").with_context(here()));
             }
-            let is_header = number == 1 && format.header;
-            // A CSV header is parsed too: a quote that it leaves open would swallow all rows.
+            if number == 1 && format.has_header() {
+                let hint = header::read(record.text, format, columns);
+                *header_hint = hint.map_err(|error| error.with_context(here()))?;
+                continue;
+            }
             let fields = match format.csv {
-                None if is_header => Ok(text::fields(record.text, format).unwrap_or_default()),
                 None => text::fields(record.text, format),
                 Some(quoting) => csv::fields(record.text, format, quoting),
             };
-            let fields = fields.map_err(|error| error.with_context(here()))?;
-            if is_header {
-                *header_hint = hints::for_header(&fields, columns);
-                continue;
-            }
+            let mut fields = fields.map_err(|error| error.with_context(here()))?;
+            format.force_nulls(&mut fields);
             values(fields, (columns, &self.typmods), &here, out, settings).map_err(|error| {
                 match hints::for_record(&record, number, format, columns).or(header_hint.take()) {
                     Some(hint) => error.with_hint(hint),

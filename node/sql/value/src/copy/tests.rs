@@ -7,13 +7,17 @@ use proptest::prelude::*;
 use super::{Format, Reader, write_row};
 use crate::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 
-/// Parses the options of a COPY statement.
+/// Parses the options of a COPY FROM.
 fn format(options: &str) -> Result<Format> {
-    let parsed = crdb_sqlfront::parse(&format!("COPY t FROM STDIN {options}")).unwrap();
-    match &parsed[0].statement {
-        Statement::Copy(copy) => Format::new(&copy.options),
-        other => panic!("not a COPY: {other:?}"),
-    }
+    format_of(&format!("COPY t FROM STDIN {options}"))
+}
+
+/// Returns the format of a COPY statement for [`COLUMNS`].
+fn format_of(statement: &str) -> Result<Format> {
+    let parsed = crdb_sqlfront::parse(statement).unwrap();
+    let Statement::Copy(copy) = &parsed[0].statement else { panic!("not a COPY: {statement}") };
+    let names = COLUMNS.map(|(name, _)| name);
+    Format::new(&copy.options, copy.from)?.with_columns(&copy.options, &names, &|_| Ok(()))
 }
 
 const COLUMNS: [(&str, SqlType); 3] =
@@ -147,6 +151,7 @@ fn lines_become_rows() {
 fn encodings_and_line_ends_do_not_change_the_rows() {
     for (options, clean) in [
         ("CSV HEADER", "a,b,c\n1,é😀,t\n2,\"x,y\",f\n"),
+        ("(FORMAT csv, HEADER match, FORCE_NULL (a, c))", "a,b,\"c\"\n\"\",x,t\n2,y,\"\"\n"),
         ("CSV", "1,é😀,t\n2,,\n"),
         ("", "1\té😀\tt\n2\t\\N\tf\n\\.\n"),
     ] {
@@ -166,6 +171,62 @@ fn encodings_and_line_ends_do_not_change_the_rows() {
                     assert_eq!(format!("{found:?}"), format!("{expected:?}"), "{data:?}, {cut}");
                 }
             }
+        }
+    }
+}
+
+#[test]
+fn force_options_decide_whether_the_null_string_is_null() {
+    for null in ["", "nil"] {
+        let data = format!("1,{null},t\r\n2,\"{null}\",t\r\n3,\"x\",t");
+        for (options, unquoted, quoted) in [
+            ("FORCE NULL a FORCE NOT NULL c", None, Some(null)),
+            ("FORCE NULL b", None, None),
+            ("FORCE NOT NULL b", Some(null), Some(null)),
+            ("FORCE NULL b FORCE NOT NULL b", Some(null), None),
+        ] {
+            let format = format(&format!("CSV NULL '{null}' {options}")).unwrap();
+            for cut in 1..=data.len() {
+                let (rows, error) = read(format.clone(), data.as_bytes(), cut);
+                assert!(error.is_none(), "{error:?}");
+                let found: Vec<Option<&str>> = rows.iter().map(|row| row[1].as_str()).collect();
+                assert_eq!(found, [unquoted, quoted, Some("x")], "{options}, {null:?}, {cut}");
+            }
+        }
+    }
+}
+
+#[test]
+fn force_quote_quotes_all_values_but_null() {
+    let row = [Datum::Int(1), Datum::text("x\\y"), Datum::Null];
+    let types = COLUMNS.map(|(_, ty)| ty);
+    for (options, expected) in [
+        ("FORCE QUOTE *", "\"1\",\"x\\y\",\n"),
+        ("FORCE QUOTE c, a NULL 'nil'", "\"1\",x\\y,nil\n"),
+        ("FORCE QUOTE b QUOTE '|' ESCAPE '\\'", "1,|x\\\\y|,\n"),
+    ] {
+        let format = format_of(&format!("COPY t TO STDOUT CSV {options}")).unwrap();
+        let mut line = Vec::new();
+        write_row(&mut line, &format, &row, &types, &FormatSettings::default());
+        assert_eq!(String::from_utf8(line).unwrap(), expected);
+    }
+}
+
+#[test]
+fn header_match_refuses_any_other_first_line() {
+    let format = format("(FORMAT csv, HEADER match)").unwrap();
+    for (data, expected) in [
+        ("", "got 1, expected 3"),
+        ("\\.\n", "got 1, expected 3"),
+        ("a,b,c,d\n", "got 4, expected 3"),
+        ("a,B,c\r\n1,x,t\r\n", "field 2: got \"B\", expected \"b\""),
+        ("a,b,", "field 3: got null value (\"\"), expected \"c\""),
+    ] {
+        for cut in 1..=data.len().max(1) {
+            let (rows, error) = read(format.clone(), data.as_bytes(), cut);
+            let error = error.unwrap();
+            assert_eq!((rows.len(), error.code), (0, SqlState("22P04")));
+            assert!(error.message.ends_with(expected), "{data:?}, {cut}: {error:?}");
         }
     }
 }

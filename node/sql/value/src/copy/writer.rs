@@ -20,12 +20,17 @@ pub fn write_row(
             out.push(format.delimiter);
         }
         let text = (!value.is_null()).then(|| value.to_text(*ty, settings));
-        write_field(out, format, text.as_deref(), types.len() == 1);
+        match (text.as_deref(), format.csv) {
+            (Some(field), Some(quoting)) if format.forces_quote(at) => {
+                csv::write_quoted(out, field, quoting);
+            }
+            (field, _) => write_field(out, format, field, types.len() == 1),
+        }
     }
     out.push(b'\n');
 }
 
-/// Appends the header line.
+/// Appends the header line, to which `FORCE_QUOTE` does not apply.
 pub fn write_header(out: &mut Vec<u8>, format: &Format, names: &[&str]) {
     for (at, name) in names.iter().enumerate() {
         if at > 0 {
