@@ -4,8 +4,9 @@ Each step sends one statement to both servers, and then waits until every sessio
 answered or is waiting for a lock by the server's own views. The same sessions must wait, the others
 must give the same rows, tags and SQLSTATEs, and the tables must be equal at the end.
 
-Of the differences that the manual lists, `Schedule.is_comparable` leaves out two. Two others end a
-schedule and are counted: the order of several waiters, and a lock that only one server keeps.
+Of the differences that the manual lists, `Schedule.is_comparable` leaves out two. Three others end
+a schedule and are counted: a wait for a row that is deleted and inserted again, the order of several
+waiters, and a lock that only one server keeps.
 """
 
 import collections
@@ -37,6 +38,13 @@ ORPHANS = " UNION ALL ".join(
     f"SELECT id FROM {table} WHERE parent NOT IN (SELECT {key} FROM parent)"
     for table, key in zip(CHILDREN, ["id", "id", "code"])
 )
+# Only on PostgreSQL, to tell a row that was replaced from one that was updated.
+INSERT_LOG = [
+    "CREATE TABLE inserted (name text, id int)",
+    """CREATE FUNCTION log_insert() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN INSERT INTO inserted VALUES (TG_TABLE_NAME, NEW.id); RETURN NULL; END'""",
+    *(f"CREATE TRIGGER log AFTER INSERT ON {it} FOR EACH ROW EXECUTE FUNCTION log_insert()" for it in TABLES),
+]
 STRENGTHS = ["KEY SHARE", "SHARE", "NO KEY UPDATE", "UPDATE"]
 WAITS = "waits"
 NO_ROWS = ["SELECT 0", "UPDATE 0", "DELETE 0"]
@@ -82,12 +90,12 @@ class Session:
 
 
 class Server:
-    setup = []
+    setup, schema = [], SCHEMA
 
     def __init__(self, urls):
         self.observer = Session(urls[0], "observer", self.setup)
         self.sessions = [Session(urls[n % len(urls)], f"s{n}", self.setup) for n in range(3)]
-        for sql in SCHEMA:
+        for sql in self.schema:
             self.observer.rows(sql)
 
     def busy(self):
@@ -122,6 +130,14 @@ class Server:
 class Postgres(Server):
     # A schedule ends before its deadlock is resolved, because the servers choose different victims.
     setup = ["SET deadlock_timeout = '1h'"]
+    schema = SCHEMA + INSERT_LOG
+
+    def keys(self):
+        return set(self.observer.rows(" UNION ".join(f"SELECT '{it}', id FROM {it}" for it in TABLES)))
+
+    def take_inserted(self):
+        """Returns the keys of the rows whose INSERT has committed since the last call."""
+        return set(self.observer.rows("DELETE FROM inserted RETURNING *"))
 
     def patience(self, busy, expected):
         return 0.005
@@ -176,11 +192,12 @@ class Crdb(Server):
 
 @dataclasses.dataclass
 class Statement:
-    """A statement, with the rows that it locks or changes and those that it inserts."""
+    """A statement, with the rows that it locks or changes, inserts, and references."""
 
     sql: str
     locks: set = dataclasses.field(default_factory=set)
     inserts: set = dataclasses.field(default_factory=set)
+    references: set = dataclasses.field(default_factory=set)
 
 
 def random_statement(rng, hot, fresh):
@@ -192,12 +209,13 @@ def random_statement(rng, hot, fresh):
     every = {("parent", n) for n in range(1, 5)}
     add_parent = f"INSERT INTO parent VALUES ({p}, {p}, 0)"
     add_child = f"INSERT INTO {table} VALUES ({c}, {p}, 0)"
+    add_fresh = f"INSERT INTO {table} VALUES ({fresh}, {p}, 0)"
     choices = [
-        (8, Statement(f"INSERT INTO {table} VALUES ({fresh}, {p}, 0)")),
-        (1, Statement(f"INSERT INTO {table} VALUES ({fresh}, {p}, 0), ({-fresh}, {p}, 0)")),
-        (1, Statement(add_child, inserts=child)),
-        (2, Statement(f"{add_child} ON CONFLICT (id) DO UPDATE SET parent = {p}", child, child)),
-        (2, Statement(f"UPDATE {table} SET parent = {p} WHERE id = {c}", child)),
+        (8, Statement(add_fresh, references=parent)),
+        (1, Statement(f"{add_fresh}, ({-fresh}, {p}, 0)", references=parent)),
+        (1, Statement(add_child, inserts=child, references=parent)),
+        (2, Statement(f"{add_child} ON CONFLICT (id) DO UPDATE SET parent = {p}", child, child, parent)),
+        (2, Statement(f"UPDATE {table} SET parent = {p} WHERE id = {c}", child, references=parent)),
         (1, Statement(f"UPDATE {table} SET n = n + 1 WHERE id = {c} RETURNING *", child)),
         (2, Statement(f"DELETE FROM {table} WHERE id = {c}", child)),
         (5, Statement(f"UPDATE parent SET n = n + 1 WHERE id = {p} RETURNING *", parent)),
@@ -254,8 +272,7 @@ class Schedule:
     def step(self, session, sql):
         self.log.append(f"s{session}: {sql}")
         active = self.waiting | {session}
-        self.postgres.sessions[session].send(sql)
-        expected = self.postgres.settle()
+        expected, replaced = self.run_on_postgres(session, sql)
         if expected.count(WAITS) > 1 and self.postgres.has_deadlock():
             raise Ended("deadlocks in PostgreSQL")
         if "NOWAIT" in sql or "SKIP LOCKED" in sql:
@@ -264,10 +281,12 @@ class Schedule:
         found = self.crdb.settle(expected)
         self.counts["statements"] += 1
         self.counts["statements that wait"] += expected[session] == WAITS
-        is_same = all(expected[n] == found[n] for n in active)
-        if not is_same and self.has_queue(session, sql):
+        differing = {n for n in active if expected[n] != found[n]}
+        if differing and all(self.found_new_row(n, replaced, expected[n], found[n]) for n in differing):
+            raise Ended("waits for a row that is deleted and inserted again")
+        if differing and self.has_queue(session, sql):
             raise Ended("other orders of waiters")
-        if not is_same and self.lock_keepers:
+        if differing and self.lock_keepers:
             raise Ended("locks that only one server keeps")
         self.lock_keepers |= {n for n in self.waiting if found[n][0] in NO_ROWS}
         if sql == "ROLLBACK TO s" and self.savepoints[session]:
@@ -281,6 +300,29 @@ class Schedule:
                 self.counts[f"errors {found[n][0]}"] += 1
                 self.failed.append(n)
         self.waiting = {n for n in active if found[n] == WAITS}
+
+    def run_on_postgres(self, session, sql):
+        """Returns the answers, and the rows that a COMMIT with waiters has replaced by new ones."""
+        keys = set()
+        if sql == "COMMIT" and self.waiting:
+            self.postgres.take_inserted()
+            keys = self.postgres.keys()
+        self.postgres.sessions[session].send(sql)
+        answers = self.postgres.settle()
+        return answers, keys and keys & self.postgres.take_inserted()
+
+    def found_new_row(self, session, replaced, expected, found):
+        """Whether a waiter went on with one of the `replaced` rows, which PostgreSQL reports as gone."""
+        if session not in self.waiting:
+            return False
+        statement = self.open[session][-1]
+        succeeded = found != WAITS and found[1] is not None
+        if expected[0] == "23503":
+            return bool(statement.references & replaced) and succeeded
+        # With the new row, the statement may violate a foreign key or wait for a third transaction.
+        has_third = sum(log is not None for log in self.open.values()) > 1
+        went_on = succeeded or found[0] == "23503" or (found == WAITS and has_third)
+        return expected[0] in NO_ROWS and bool(statement.locks & replaced) and went_on
 
     def has_queue(self, session, sql):
         """Whether two statements may be asking for locks at once."""

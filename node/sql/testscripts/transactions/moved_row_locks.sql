@@ -78,3 +78,22 @@ b.
 c> SELECT k FROM p WHERE k = 7 FOR KEY SHARE NOWAIT
 c> SELECT k FROM p WHERE k = 7 FOR SHARE NOWAIT
 b> COMMIT
+
+-- These two transactions hold the same locks and store the same version, so a check that waits
+-- cannot tell them apart. PostgreSQL fails the second check with 23503.
+a> BEGIN
+a> SELECT k FROM p WHERE k = 9 FOR UPDATE
+a> UPDATE p SET n = 0 WHERE k = 9
+b> BEGIN
+b& INSERT INTO c VALUES (3, 9, NULL)
+a> COMMIT
+b.
+b> ROLLBACK
+a> BEGIN
+a> DELETE FROM p WHERE k = 9
+a> INSERT INTO p VALUES (9, 9, 0)
+b> BEGIN
+b& INSERT INTO c VALUES (3, 9, NULL)
+a> COMMIT
+b.
+b> ROLLBACK
