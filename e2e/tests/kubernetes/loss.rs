@@ -111,6 +111,7 @@ fn victim(status: &CrdbClusterStatus) -> Result<(u32, String, String)> {
 /// seconds and is replaced after the grace period, all ranges are repaired, and no row is lost.
 /// When the worker returns, it terminates the old pod.
 #[test]
+#[ignore = "takes minutes: cargo xtask soak topology"]
 fn the_node_of_a_lost_machine_is_replaced_under_load() -> Result<()> {
     let _turn = installation::acquire(Access::Exclusive)?;
     let namespace = Namespace::new("e2e-loss")?;

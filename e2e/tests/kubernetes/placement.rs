@@ -197,6 +197,7 @@ fn european_nodes_come_and_go(sql: &Address) -> Result<()> {
 }
 
 #[test]
+#[ignore = "takes minutes: cargo xtask soak topology"]
 fn rows_stay_in_their_region_and_replicas_follow_the_spec() -> Result<()> {
     let _turn = installation::acquire(Access::ExclusiveFirst)?;
     let _namespace = Namespace::new(NAMESPACE)?;

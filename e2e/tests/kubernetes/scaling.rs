@@ -41,6 +41,7 @@ fn serves(namespace: &str, nodes: u32, writer: &Writer) -> Result<()> {
 /// Scales from six nodes to three and back, reverts one scale-down, adds a zone and removes a pool.
 /// No acknowledged row is lost, and decommissioned nodes block no later step.
 #[test]
+#[ignore = "takes minutes: cargo xtask soak topology"]
 fn a_cluster_shrinks_and_grows_under_load() -> Result<()> {
     let _turn = installation::acquire(Access::OwnDatabaseLong)?;
     let namespace = Namespace::new("e2e-scaling")?;

@@ -144,6 +144,7 @@ fn check(namespace: &str, company: &RootCa, clients: &[KeyPair], accepts: bool) 
 }
 
 #[test]
+#[ignore = "takes minutes: cargo xtask soak tls"]
 fn clusters_under_one_root_or_one_issuer_refuse_each_other() -> Result<()> {
     let _turn = installation::acquire(Access::OwnDatabase)?;
     install_certificate_kind("default")?;

@@ -30,7 +30,7 @@ const fn on_kind(name: &'static str, image: Option<SoakImage>, about: &'static s
 }
 
 /// All suites.
-pub(crate) const SUITES: [Suite; 17] = [
+pub(crate) const SUITES: [Suite; 18] = [
     suite("apps", &[Tier::Clients], "Applications, and schema changes beside PostgreSQL"),
     suite("clients", &[Tier::Clients], "The drivers that take long to install"),
     suite("console", &[Tier::Clients], "Screenshots, and the pages of a large cluster"),
@@ -40,7 +40,8 @@ pub(crate) const SUITES: [Suite; 17] = [
     suite("recovery", &[Tier::Process, Tier::Operator], "Lost quorums and damaged replicas"),
     suite("nodes", &[Tier::Process], "200 planned stops, a sort of 4 GiB, and the load generator"),
     suite("operator", &[Tier::Unit, Tier::Operator], "A crash at every point, and idle clusters"),
-    on_kind("tls", None, "TLS migration, renewal and CA rotation on kind"),
+    on_kind("topology", None, "Scaling, placement in regions, and a lost machine on kind"),
+    on_kind("tls", None, "TLS migration, renewal, CA rotation and a shared root CA on kind"),
     on_kind("cert-manager", None, "Clusters under one root CA, with a real cert-manager on kind"),
     on_kind("balancers", None, "Planned events behind each load balancer on kind"),
     on_kind("gray-on-kind", None, "A broken link and a slow pod behind the Service on kind"),
