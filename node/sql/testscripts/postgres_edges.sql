@@ -186,7 +186,7 @@ SELECT 'a' @@ 'a';
 
 SELECT cbrt(2), ||/ 27 AS root, bool_and(cbrt(n * n * n) = n) AS exact FROM generate_series(-100, 100) n;
 
-SELECT e, to_ascii('aé¦ž日😀', e) FROM unnest('{LATIN1,iso-8859-2,Latin9,WIN1250}'::name[]) e;
+SELECT e, to_ascii('aé¦ž日😀z', e) FROM unnest('{LATIN1,iso-8859-2,Latin9,WIN1250}'::name[]) e;
 
 SELECT to_ascii('é', 9);
 
