@@ -122,7 +122,9 @@ impl Analyzer<'_> {
         e: &ast::Expr,
         analyze: impl FnOnce(&mut Self) -> Result<Typed>,
     ) -> Result<Typed> {
-        use ast::Expr::{ArraySubquery, Collate, Column, Field, Row, Subquery};
+        use ast::Expr::{
+            ArraySubquery, Cast, Collate, Column, Field, Literal, Placeholder, Row, Subquery,
+        };
         let outer = std::mem::replace(&mut self.operands, Operands::NONE);
         let typed = analyze(self);
         let operands = std::mem::replace(&mut self.operands, outer);
@@ -134,6 +136,13 @@ impl Analyzer<'_> {
             typed.collation = self
                 .result_collation(operands, typed.ty())
                 .map_err(|it| it.with_position(e.pos().0))?;
+        }
+        if let Cast { expr, .. } = e
+            && typed.ty() == SqlType::Name
+            && !matches!(**expr, Literal(..) | Placeholder(..))
+            && operands.are_default_strings()
+        {
+            typed.collation = Derivation::DefaultOfName;
         }
         self.operands = outer.and(typed.ty(), typed.collation);
         Ok(typed)

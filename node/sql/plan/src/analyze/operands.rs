@@ -29,12 +29,20 @@ impl Operands {
     }
 
     pub(super) fn and(self, ty: SqlType, collation: Derivation) -> Self {
+        if collation == Derivation::DefaultOfName {
+            return self.and(SqlType::Text, Derivation::Default);
+        }
         let merged = self.strings.map_or(collation, |it| it.merge(collation));
         Self {
             strings: if is_collatable(ty) { Some(merged) } else { self.strings },
             has_language: self.has_language || collation.has_language(),
             has_name: self.has_name || ty == SqlType::Name,
         }
+    }
+
+    /// Whether there are strings, all with the default collation.
+    pub(super) fn are_default_strings(self) -> bool {
+        self.strings == Some(Derivation::Default) && !self.has_name
     }
 
     pub(super) fn strings(self) -> Derivation {

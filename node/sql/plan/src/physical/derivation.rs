@@ -10,6 +10,8 @@ pub enum Derivation {
     /// The database's collation. Types that have no collation use it too.
     #[default]
     Default,
+    /// The default, which a string keeps in a cast to `name`. Other names have the collation "C".
+    DefaultOfName,
     /// That of a column.
     Implicit(u32),
     /// That of a COLLATE clause.
@@ -35,7 +37,7 @@ impl Derivation {
     pub(crate) fn merge(self, other: Self) -> Self {
         let strength = |it: Self| match it {
             Self::Missing => 0,
-            Self::Default => 1,
+            Self::Default | Self::DefaultOfName => 1,
             Self::Implicit(_) => 2,
             Self::Conflict(a, b) => 3 + u8::from(is_language(a) || is_language(b)),
             Self::Untracked => 5,
@@ -53,7 +55,7 @@ impl Derivation {
     /// Returns the derivation that an outer query sees for a subquery's column.
     pub(crate) fn of_output(self) -> Self {
         match self {
-            Self::Explicit(DEFAULT_COLLATION) => Self::Default,
+            Self::Explicit(DEFAULT_COLLATION) | Self::DefaultOfName => Self::Default,
             Self::Explicit(oid) => Self::Implicit(oid),
             Self::Conflict(..) | Self::Mismatch(..) => Self::Missing,
             other => other,
@@ -71,7 +73,7 @@ impl Derivation {
     /// Whether the collation of a language may be involved.
     pub(crate) fn has_language(self) -> bool {
         match self {
-            Self::Default => false,
+            Self::Default | Self::DefaultOfName => false,
             Self::Implicit(oid) | Self::Explicit(oid) => is_language(oid),
             Self::Conflict(a, b) | Self::Mismatch(a, b) => is_language(a) || is_language(b),
             Self::Missing | Self::Untracked => true,
