@@ -150,9 +150,11 @@ SELECT width_bucket(1e308::float8, -1e308, 1.7e308, 10);
 
 SELECT timezone(interval '596524 hours', timestamp '2020-01-01');
 
+SELECT timezone(interval '596523 hours', timetz '12:00-02');
+
 -- Functions and operators.
 
-SELECT z, timezone(z, timestamp '2020-01-01') AS a, timezone(z, timestamptz '2020-01-01') AS b, timezone(z, timetz '13:14:15-02') AS c FROM unnest('{26 hours,-100:30:15.9,2147483647 s}'::interval[]) z;
+SELECT z, timezone(z, timestamp '2020-01-01') AS a, timezone(z, timestamptz '2020-01-01') AS b, timezone(z, timetz '13:14:15+02') AS c FROM unnest('{26 hours,-100:30:15.9,596523 hours}'::interval[]) z;
 
 SELECT 'x' LIKE 'x\' AS a, 'ab' ILIKE 'x\' AS b, '' LIKE '%\' AS c, 'a' LIKE 'a%\' AS d, 'ab' NOT LIKE '%b#' ESCAPE '#' AS e, 'x\' LIKE 'x\\' AS f;
 
@@ -199,6 +201,8 @@ SELECT to_ascii('a', 42);
 SELECT lower('ÉA'::name), 'É'::name ILIKE 'é' AS a, 'éA'::name ~* 'a$' AS b, 'A'::name ~ '\w' AS c, 'é'::name COLLATE "default" ~ '\w' AS d;
 
 SELECT 'é'::name ~ '[[:alpha:]]' AS a, 'é'::name !~ '\w' AS b, 'É'::name ~* 'é' AS c, 'É' COLLATE "C" !~* 'é' AS d, 'aé'::name ~ '(?b)a\>' AS e, 'abcéÉ'::name ~* '(a)(b)(c)(.)\4' AS f, 'é' ~ '[[:alpha:]]' AS g;
+
+SELECT t::name ~ '\w' AS a, lower(t::name), t::name ~* 'é'::name AS b FROM (VALUES ('É')) v (t);
 
 -- The session that defines a default or a check reads its literals.
 

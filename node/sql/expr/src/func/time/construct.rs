@@ -94,14 +94,18 @@ fn from_epoch(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     }))
 }
 
+/// Returns the error for an offset beyond 32 bits, which overflows in PostgreSQL without one.
+fn offset_overflow() -> SqlError {
+    SqlError::unsupported("a time zone of over 68 years")
+}
+
 /// Returns the seconds east of UTC of a zone that is an interval, if the call has PostgreSQL's
 /// semantics. These allow far more than the 26 hours of a [`TimeZone`].
 fn interval_offset(ctx: &EvalCtx<'_>, given: &Datum) -> Result<Option<i32>> {
     match given {
         Datum::Interval(Interval { months: 0, days: 0, micros }) if ctx.is_postgres() => {
-            // PostgreSQL's offset overflows without an error.
             let east = i32::try_from(micros / SECOND).ok().filter(|it| *it != i32::MIN);
-            east.map(Some).ok_or_else(|| SqlError::unsupported("a time zone of over 68 years"))
+            east.map(Some).ok_or_else(offset_overflow)
         }
         _ => Ok(None),
     }
@@ -140,8 +144,8 @@ fn at_zone(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         }
         Datum::TimeTz(micros, old) => {
             let new = offset_at(ctx.env.format.now_micros.into())?;
-            let shift = (i64::from(new) - i64::from(*old)) * SECOND;
-            Datum::TimeTz((micros + shift).rem_euclid(DAY), new)
+            let shift = new.checked_sub(*old).ok_or_else(offset_overflow)?;
+            Datum::TimeTz((micros + i64::from(shift) * SECOND).rem_euclid(DAY), new)
         }
         _ => Datum::TimestampTz(SqlTimestamp::checked(match interval_offset(ctx, given)? {
             Some(east) => at.micros() - i128::from(i64::from(east) * SECOND),
