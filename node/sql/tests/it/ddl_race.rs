@@ -15,6 +15,8 @@ use crate::harness::{Cluster, block_on, interleave, run, yield_now};
 
 const GATEWAYS: usize = 3;
 const SEEDS: u64 = 60;
+/// Fewer, because the writers run on while each TRUNCATE waits for its lock.
+const TRUNCATE_SEEDS: u64 = 15;
 
 /// The history of operations, timed by a logical clock that ticks at each event.
 #[derive(Default)]
@@ -108,7 +110,7 @@ fn check(history: &History, seed: u64) {
 #[test]
 fn truncate_races_inserts_and_reads_of_every_gateway() {
     let mut totals = (0, 0, 0);
-    for seed in 0..SEEDS {
+    for seed in 0..TRUNCATE_SEEDS {
         let cluster = Cluster::new(u32::try_from(GATEWAYS).unwrap());
         let history = History::default();
         let stop = AtomicBool::new(false);
@@ -135,7 +137,7 @@ fn truncate_races_inserts_and_reads_of_every_gateway() {
         totals.2 += history.reads.lock().unwrap().len();
     }
     // Check that enough operations ran for the race to be real.
-    assert!(totals.0 > 1000 && totals.1 >= 200 && totals.2 > 1000, "{totals:?}");
+    assert!(totals.0 > 250 && totals.1 >= 50 && totals.2 > 250, "{totals:?}");
 }
 
 #[test]
