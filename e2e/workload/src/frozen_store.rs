@@ -55,6 +55,7 @@ const QUERIES: &[&str] = &[
     "SELECT * FROM shop.app.parted ORDER BY k",
     "SELECT max(word) FROM shop.app.collated",
     "SELECT k, (one).s, many FROM shop.app.entries",
+    "SELECT at FROM shop.app.late ORDER BY zoned DESC",
     "SELECT description FROM shop.pg_catalog.pg_description WHERE description = 'A comment'",
     "SELECT id, md5(v) FROM shop.abandoned ORDER BY id",
     "SELECT table_name FROM [SHOW TABLES FROM shop] ORDER BY 1",
