@@ -10,7 +10,10 @@
 //! b waits for a:  query b  ─▶ dependents {a};  push a (by b, dependents {a}): a deadlock
 //! ```
 //!
-//! The graph may be stale. At worst, a transaction is aborted for a deadlock that no longer exists.
+//! Nobody reports the end of a wait, so the graph may be stale: a may have been granted the lock
+//! for which b now waits. A blocked transaction therefore asks only for the waits that were
+//! reported after its own began. It has released no lock since, so such a wait ends only with a
+//! timeout or a cancellation.
 //!
 //! If there are more dependents than one response may list, each response starts at a pseudo-random
 //! offset. A caller that keeps querying eventually sees all of them, so a deadlock is found however
@@ -111,10 +114,17 @@ impl TxnWaits {
     }
 
     /// Returns the transactions that wait for `txn` directly or indirectly at `now_nanos`, possibly
-    /// including `txn` itself. If there are too many, each call returns a different subset.
+    /// including `txn` itself. If there are too many, each call returns a different subset. With
+    /// `waited_nanos`, only the waits that were reported within that time count.
     #[must_use]
-    pub fn dependents_of(&mut self, txn: &Bytes, now_nanos: u64) -> Vec<Bytes> {
-        let (ttl, max) = (self.ttl_nanos(), self.limits.txn_dependents_max);
+    pub fn dependents_of(
+        &mut self,
+        txn: &Bytes,
+        waited_nanos: Option<u64>,
+        now_nanos: u64,
+    ) -> Vec<Bytes> {
+        let max_age = waited_nanos.unwrap_or(u64::MAX).min(self.ttl_nanos());
+        let max = self.limits.txn_dependents_max;
         let mut found: BTreeSet<Bytes> = BTreeSet::new();
         let mut open: VecDeque<Bytes> = VecDeque::from([txn.clone()]);
         while let Some(pushee) = open.pop_front() {
@@ -129,7 +139,7 @@ impl TxnWaits {
                     next = Some(pusher.clone());
                     break;
                 }
-                if wait.reported_nanos.saturating_add(ttl) <= now_nanos {
+                if wait.reported_nanos.saturating_add(max_age) <= now_nanos {
                     continue;
                 }
                 let skip = turn % wait.dependents.len().max(1);

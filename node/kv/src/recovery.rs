@@ -17,6 +17,8 @@
 //! 3. A record is removed only after all intents that it lists are resolved, in every range.
 //!    Without the record they would count as aborted.
 
+use std::time::Duration;
+
 use crdb_keys::Timestamp;
 use crdb_proto::kv::{
     PushTxnRequest, PushTxnResponse, QueryIntentRequest, QueryTxnRequest, QueryTxnResponse,
@@ -80,7 +82,18 @@ pub(crate) async fn query(
     sender: &dyn Sender,
     txn: &TxnMeta,
 ) -> Result<QueryTxnResponse, SendError> {
-    let query = QueryTxnRequest { txn: Some(txn.clone()) };
+    query_blocked(sender, txn, None).await
+}
+
+/// Like [`query`], for a transaction that has `waited` for a lock. It leaves out the waits that may
+/// have ended before.
+pub(crate) async fn query_blocked(
+    sender: &dyn Sender,
+    txn: &TxnMeta,
+    waited: Option<Duration>,
+) -> Result<QueryTxnResponse, SendError> {
+    let waited_nanos = waited.map(crdb_keys::nanos);
+    let query = QueryTxnRequest { txn: Some(txn.clone()), waited_nanos };
     match send(sender, [request::Kind::QueryTxn(query)]).await?.pop().flatten() {
         Some(response::Kind::QueryTxn(answer)) => Ok(answer),
         _ => Err(unexpected_response()),

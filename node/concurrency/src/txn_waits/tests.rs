@@ -14,7 +14,7 @@ fn run_script(path: &Path) {
     script::run::<Script>(path);
 }
 
-/// `wait PUSHER PUSHEE [DEPENDENT...]`, `dependents TXN`, `after MS`, `limit N`.
+/// `wait PUSHER PUSHEE [DEPENDENT...]`, `dependents TXN [WAITED_MS]`, `after MS`, `limit N`.
 #[derive(Default)]
 struct Script {
     waits: TxnWaits,
@@ -43,7 +43,9 @@ impl Commands for Script {
             }
             "dependents" => {
                 let txn = Bytes::from(next(args)?.to_owned());
-                let found = self.waits.dependents_of(&txn, self.now_nanos);
+                let waited = args.next_pos().map(str::parse::<u64>).transpose()?;
+                let waited_nanos = waited.map(|millis| millis * 1_000_000);
+                let found = self.waits.dependents_of(&txn, waited_nanos, self.now_nanos);
                 let names: Vec<_> =
                     found.iter().map(|id| String::from_utf8_lossy(id).into_owned()).collect();
                 writeln!(out, "{}", names.join(" "))?;
@@ -75,11 +77,11 @@ fn every_waiter_is_eventually_reported() {
         let mut reported = BTreeSet::new();
         let mut asked = 0;
         while reported.len() < wanted.len() {
-            let answer = waits.dependents_of(&held, 0);
+            let answer = waits.dependents_of(&held, None, 0);
             assert!(answer.len() <= max);
             reported.extend(answer);
             for _ in 0..others {
-                let _another = waits.dependents_of(&held, 0);
+                let _another = waits.dependents_of(&held, None, 0);
             }
             asked += 1;
             assert!(asked < 2_000, "{} of {} are reported", reported.len(), wanted.len());

@@ -21,9 +21,10 @@
 //! ```
 //!
 //! Deadlock detection: each push carries the pusher's dependents, the transactions that wait for it
-//! directly or indirectly according to its record. If the pushee is among them, there is a
-//! deadlock, and the transaction with the higher priority, or else the larger id, aborts the other.
-//! Every cycle contains a waiter that outranks the transaction it waits for.
+//! directly or indirectly according to the reports that its record has received during its own
+//! wait. If the pushee is among them, there is a deadlock, and the transaction with the higher
+//! priority, or else the larger id, aborts the other. Every cycle contains a waiter that outranks
+//! the transaction it waits for.
 //!
 //! Invariants:
 //! 1. An evaluation is polled with a clock reading taken after its previous poll returned.

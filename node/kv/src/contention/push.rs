@@ -77,7 +77,7 @@ pub(super) async fn push_until_released(
         host.sleep(delay).await;
     }
     loop {
-        match query_and_push(host, &*sender, waiter, &wait, repeats).await {
+        match query_and_push(host, &*sender, waiter, &wait, repeats, blocked_at).await {
             Ok(None) => {}
             Ok(Some(aborted)) => return aborted,
             Err(error) => tracing::debug!(%error, "the holder of a lock could not be pushed"),
@@ -94,11 +94,13 @@ async fn query_and_push(
     waiter: &Waiter,
     wait: &LockWait,
     repeats: usize,
+    blocked_at: Mono,
 ) -> Result<Option<kv::Error>, SendError> {
     let own = waiter.txn.as_ref().filter(|txn| !txn.anchor.is_empty());
     let mut dependents = Vec::new();
     if let Some(own) = own {
-        let query = recovery::query(sender, own).await?;
+        let waited = host.mono().since(blocked_at);
+        let query = recovery::query_blocked(sender, own, Some(waited)).await?;
         if query.record.is_some_and(|record| record.status() == TxnStatus::Aborted) {
             return Ok(Some(aborted()));
         }

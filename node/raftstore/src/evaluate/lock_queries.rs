@@ -66,7 +66,7 @@ pub(super) fn complete<E: Engine>(
             (Some(Request::QueryTxn(query)), Some(Answer::QueryTxn(answer))) => {
                 if let Some(txn) = &query.txn {
                     let mut waits = store.shared.txn_waits.lock();
-                    answer.dependents = waits.dependents_of(&txn.id, now.0);
+                    answer.dependents = waits.dependents_of(&txn.id, query.waited_nanos, now.0);
                 }
             }
             (Some(Request::ReleaseLocks(release)), answer) => {

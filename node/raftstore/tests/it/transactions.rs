@@ -204,7 +204,9 @@ impl World {
                     max_keys: 0,
                 })
             }
-            "query" => Kind::QueryTxn(kv::QueryTxnRequest { txn: Some(txn.clone()) }),
+            "query" => {
+                Kind::QueryTxn(kv::QueryTxnRequest { txn: Some(txn.clone()), waited_nanos: None })
+            }
             "prevent" => {
                 let key = key(&next().ok_or("which key?")?);
                 let txn = Some(txn.clone());

@@ -244,7 +244,10 @@ impl<'a> Search<'a> {
             return Ok(sessions);
         }
         let mut batch = Batch::new();
-        batch.push(request::Kind::QueryTxn(QueryTxnRequest { txn: Some(txn.clone()) }));
+        batch.push(request::Kind::QueryTxn(QueryTxnRequest {
+            txn: Some(txn.clone()),
+            waited_nanos: None,
+        }));
         let response = sql(self.node.kv.send(batch, None, None).await)?.responses.pop();
         let Some(response::Kind::QueryTxn(found)) = response.and_then(|it| it.kind) else {
             return Err(SqlError::internal("a range returned the wrong type of response"));

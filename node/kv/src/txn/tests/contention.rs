@@ -72,6 +72,28 @@ async fn waits_and_deadlocks_are_counted() {
 }
 
 #[tokio::test]
+async fn a_wait_that_has_ended_causes_no_deadlock() {
+    // The ids decide who would abort whom.
+    for swapped in [false, true] {
+        let (_, sender, client) = cluster();
+        let mut one = client.begin(TxnOptions::default());
+        let mut two = client.begin(TxnOptions::default());
+        if swapped {
+            std::mem::swap(&mut one, &mut two);
+        }
+        locked(&mut one, "a").await.unwrap();
+        locked(&mut two, "b").await.unwrap();
+        let options =
+            ReadOptions { lock_timeout: Duration::from_millis(200), ..ReadOptions::default() };
+        for (txn, name) in [(&mut two, "a"), (&mut one, "b")] {
+            let error = txn.read(vec![lock(name)], options).await.unwrap_err();
+            assert_eq!(error, TxnError::LockConflict { key: key(name), timed_out: true });
+        }
+        assert_eq!(sender.contention().deadlocks, 0);
+    }
+}
+
+#[tokio::test]
 async fn a_blocked_one_phase_commit_blocks_no_others_and_can_be_cancelled() {
     let (_, sender, client) = cluster();
     let mut holder = begin_with_lock(&client, "b").await;

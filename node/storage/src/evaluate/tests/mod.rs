@@ -176,7 +176,10 @@ fn corrupt_intents_and_records_are_reported() {
         put(1, "x"),
         scan(0, false).remove(0),
         request(request::Kind::ResolveIntent(resolve)),
-        request(request::Kind::QueryTxn(kv::QueryTxnRequest { txn: Some(anchored) })),
+        request(request::Kind::QueryTxn(kv::QueryTxnRequest {
+            txn: Some(anchored),
+            waited_nanos: None,
+        })),
     ];
     for request in requests {
         let error = run(&engine, kv::BatchHeader::default(), vec![request], &at(9, 9)).unwrap_err();

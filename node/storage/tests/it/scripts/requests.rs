@@ -150,7 +150,9 @@ fn parse_txn(words: &mut Words<'_>, txns: &Txns, max: u64) -> Parsed<Option<Kind
             let pushee = Some(meta(name)?);
             Kind::PushTxn(kv::PushTxnRequest { pushee, pusher: by, force, dependents: Vec::new() })
         }
-        ["query_txn", name] => Kind::QueryTxn(kv::QueryTxnRequest { txn: Some(meta(name)?) }),
+        ["query_txn", name] => {
+            Kind::QueryTxn(kv::QueryTxnRequest { txn: Some(meta(name)?), waited_nanos: None })
+        }
         ["recover", name, committed] => {
             let mut txn = meta(name)?;
             if let Some(ts) = words.option("ts") {
