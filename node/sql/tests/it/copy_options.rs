@@ -59,12 +59,45 @@ fn misused_options_fail_as_in_postgresql() {
             ("COPY t (a, a) TO STDOUT", ["00000", "42701"]),
             ("COPY t TO STDOUT CSV NULL '\"'", ["0A000", "0A000"]),
             ("COPY t TO STDOUT DELIMITER 'A'", ["00000", "00000"]),
+            ("COPY t TO STDOUT (HEADER '1')", ["00000", "42601"]),
+            ("COPY t TO STDOUT (HEADER 1, FORMAT CSV)", ["00000", "00000"]),
+            ("COPY t TO STDOUT (FORMAT 'CSV')", ["00000", "22023"]),
         ];
         for (at, dialect) in ["cockroachdb", "postgresql15"].into_iter().enumerate() {
             rows(&mut session, &format!("SET dialect = {dialect}")).await;
             for (sql, expected) in cases {
                 let error = copy(&mut session, sql, "").await.err();
                 assert_eq!(error.map_or("00000", |it| it.code.0), expected[at], "{dialect}: {sql}");
+            }
+        }
+    });
+}
+
+#[test]
+fn an_end_marker_inside_a_line_is_refused_in_postgresql15() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(async {
+        rows(&mut session, "CREATE TABLE t (a TEXT)").await;
+        // Each input with its rows or SQLSTATE in the dialects `cockroachdb` and `postgresql15`.
+        let cases = [
+            ("b\\.\nc\n", ["b. c", "0A000"]),
+            ("\\.x\n", [".x", "22P04"]),
+            ("b\\\\.\n\\.\n", ["b\\.", "b\\."]),
+            ("b\\", ["b\\", "b"]),
+            ("\\0\n", ["22P04", "22021"]),
+            ("\\060\\x00\n", ["22P04", "22021"]),
+            ("\\060\\\\0\n", ["0\\0", "0\\0"]),
+        ];
+        for (at, dialect) in ["cockroachdb", "postgresql15"].into_iter().enumerate() {
+            rows(&mut session, &format!("SET dialect = {dialect}")).await;
+            for (data, expected) in cases {
+                rows(&mut session, "DELETE FROM t").await;
+                let found = match copy(&mut session, "COPY t FROM STDIN", data).await {
+                    Ok(()) => rows(&mut session, "SELECT a FROM t ORDER BY a").await.join(" "),
+                    Err(error) => error.code.0.to_owned(),
+                };
+                assert_eq!(found, expected[at], "{dialect}: {data:?}");
             }
         }
     });

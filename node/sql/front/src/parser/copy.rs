@@ -108,17 +108,7 @@ fn option_list(
         let name = option_name(cursor)?;
         seen.add(cursor, &name, pos)?;
         match name.as_str() {
-            "FORMAT" => {
-                let format = cursor.setting_text()?;
-                options.format = match format.to_ascii_lowercase().as_str() {
-                    "text" => CopyFormat::Text,
-                    "csv" => CopyFormat::Csv,
-                    "binary" => CopyFormat::Binary,
-                    _ => {
-                        return Err(ParseError::unsupported(format!("COPY format {format}"), pos));
-                    }
-                };
-            }
+            "FORMAT" => options.format = format(cursor, pos)?,
             "DELIMITER" => options.delimiter = Some(cursor.setting_text()?),
             "NULL" => options.null = Some(cursor.setting_text()?),
             "QUOTE" => options.quote = Some(cursor.setting_text()?),
@@ -132,7 +122,7 @@ fn option_list(
             "FORCE_NULL" => options.force_null = column_list(cursor, &name, pos)?,
             // FREEZE is ignored: rows always become visible when their transaction commits.
             "FREEZE" => {
-                if boolean(&option_value(cursor)?).is_none() {
+                if boolean_value(cursor)?.0.is_none() {
                     return Err(ParseError::syntax("freeze requires a Boolean value", pos));
                 }
             }
@@ -144,6 +134,22 @@ fn option_list(
         }
     }
     cursor.expect(Token::RParen)
+}
+
+/// Parses the value of the FORMAT at `pos`. In PostgreSQL, a quoted one must be lower case.
+fn format(cursor: &mut Cursor<'_>, pos: Pos) -> Result<CopyFormat> {
+    let written = cursor.setting_text()?;
+    let name = if cursor.is_postgres() { written.clone() } else { written.to_ascii_lowercase() };
+    match name.as_str() {
+        "text" => Ok(CopyFormat::Text),
+        "csv" => Ok(CopyFormat::Csv),
+        "binary" => Ok(CopyFormat::Binary),
+        _ if cursor.is_postgres() => {
+            let message = format!("COPY format \"{written}\" not recognized");
+            Err(ParseError::new(ParseErrorKind::InvalidParameterValue, message, pos))
+        }
+        _ => Err(ParseError::unsupported(format!("COPY format {written}"), pos)),
+    }
 }
 
 /// Parses the name of an option, and returns it in upper case. In quotes it must be lower case.
@@ -164,19 +170,26 @@ fn option_value(cursor: &mut Cursor<'_>) -> Result<String> {
     Ok(cursor.setting_text()?.to_ascii_lowercase())
 }
 
-fn boolean(value: &str) -> Option<bool> {
-    match value {
-        "true" | "on" | "1" => Some(true),
-        "false" | "off" | "0" => Some(false),
+/// Like [`option_value`], and also returns the Boolean that the value stands for. In PostgreSQL, 0
+/// and 1 do so only without quotes.
+fn boolean_value(cursor: &mut Cursor<'_>) -> Result<(Option<bool>, String)> {
+    let takes_digits =
+        !cursor.is_postgres() || !(cursor.at(Token::String) || cursor.at(Token::Word));
+    let value = option_value(cursor)?;
+    let boolean = match value.as_str() {
+        "true" | "on" => Some(true),
+        "false" | "off" => Some(false),
+        "0" | "1" if takes_digits => Some(value == "1"),
         _ => None,
-    }
+    };
+    Ok((boolean, value))
 }
 
 /// Parses the value of HEADER.
 fn header(cursor: &mut Cursor<'_>) -> Result<CopyHeader> {
     let pos = cursor.pos();
-    let value = option_value(cursor)?;
-    match boolean(&value) {
+    let (boolean, value) = boolean_value(cursor)?;
+    match boolean {
         Some(true) => Ok(CopyHeader::Present),
         Some(false) => Ok(CopyHeader::Absent),
         None if value == "match" => Ok(CopyHeader::Match),

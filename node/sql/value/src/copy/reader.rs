@@ -137,7 +137,7 @@ impl Reader {
                     .map_err(|error| error.with_context(here())),
                 _ => Ok(()),
             };
-            let Some(record) = record else {
+            let Some(mut record) = record else {
                 if lines.has_ended() {
                     check_missing_header()?;
                 }
@@ -148,6 +148,10 @@ impl Reader {
                 check_missing_header()?;
                 *ended = true;
                 break;
+            }
+            if format.csv.is_none() && settings.semantics.is_postgres() {
+                let checked = text::checked_for_postgres(record.text);
+                record.text = checked.map_err(|error| error.with_context(here()))?;
             }
             // With more columns, a CR that was meant as a line end shows in the field count
             // instead.

@@ -1,8 +1,42 @@
 //! The TEXT format of COPY: delimited fields with backslash escapes.
 
+use std::iter::Peekable;
+use std::str::Bytes;
+
 use super::options::Format;
 use super::{Field, bad_format};
 use crate::error::{Result, SqlError, SqlState};
+
+/// Applies PostgreSQL's rules for backslashes to a record other than `\.`, and returns it without
+/// a last backslash that escapes nothing.
+///
+/// PostgreSQL 15 ends the data at any `\.` before a line end. That is refused, because it would
+/// drop the rows after it.
+pub(super) fn checked_for_postgres(record: &str) -> Result<&str> {
+    let mut rest = record;
+    while let Some((_, escape)) = rest.split_once('\\') {
+        let mut bytes = escape.bytes().peekable();
+        let byte = match bytes.next() {
+            None => return Ok(record.strip_suffix('\\').unwrap_or(record)),
+            Some(b'.') if escape == "." => {
+                let feature = "an end-of-copy marker that is not alone on its line";
+                return Err(SqlError::unsupported(feature).with_hint(LITERAL_MARKER));
+            }
+            Some(b'.') => {
+                return Err(bad_format("end-of-copy marker corrupt").with_hint(LITERAL_MARKER));
+            }
+            Some(first) => unescaped(first, &mut bytes),
+        };
+        if byte == 0 {
+            let message = "invalid byte sequence for encoding \"UTF8\": 0x00";
+            return Err(SqlError::new(SqlState::INVALID_BYTE_SEQUENCE, message));
+        }
+        rest = escape.strip_prefix('\\').unwrap_or(escape);
+    }
+    Ok(record)
+}
+
+const LITERAL_MARKER: &str = "Write \\\\. for a backslash and a period in a value.";
 
 /// Splits a record into fields.
 pub(super) fn fields(record: &str, format: &Format) -> Result<Vec<Field>> {
@@ -45,22 +79,7 @@ fn unescape(field: &str) -> Result<String> {
             out.push(byte);
             continue;
         }
-        match bytes.next() {
-            None => out.push(b'\\'),
-            Some(b'b') => out.push(0x08),
-            Some(b'f') => out.push(0x0c),
-            Some(b'n') => out.push(b'\n'),
-            Some(b'r') => out.push(b'\r'),
-            Some(b't') => out.push(b'\t'),
-            Some(b'v') => out.push(0x0b),
-            Some(b'x') if bytes.peek().is_some_and(u8::is_ascii_hexdigit) => {
-                out.push(number(&mut bytes, 0, 16));
-            }
-            Some(digit @ b'0'..=b'7') => {
-                out.push(number(&mut bytes, u32::from(digit - b'0'), 8));
-            }
-            Some(other) => out.push(other),
-        }
+        out.push(bytes.next().map_or(b'\\', |first| unescaped(first, &mut bytes)));
     }
     if out.contains(&0) {
         return Err(bad_format("a field contains the byte 0x00"));
@@ -73,8 +92,23 @@ fn unescape(field: &str) -> Result<String> {
     })
 }
 
+/// Decodes the escape that has `first` after its backslash.
+fn unescaped(first: u8, bytes: &mut Peekable<Bytes<'_>>) -> u8 {
+    match first {
+        b'b' => 0x08,
+        b'f' => 0x0c,
+        b'n' => b'\n',
+        b'r' => b'\r',
+        b't' => b'\t',
+        b'v' => 0x0b,
+        b'x' if bytes.peek().is_some_and(u8::is_ascii_hexdigit) => number(bytes, 0, 16),
+        b'0'..=b'7' => number(bytes, u32::from(first - b'0'), 8),
+        other => other,
+    }
+}
+
 /// Decodes a numeric escape, from `first` and up to two more digits.
-fn number(bytes: &mut std::iter::Peekable<std::str::Bytes<'_>>, first: u32, radix: u32) -> u8 {
+fn number(bytes: &mut Peekable<Bytes<'_>>, first: u32, radix: u32) -> u8 {
     let mut value = first;
     for _ in 0..2 {
         let digit = bytes.peek().and_then(|byte| char::from(*byte).to_digit(radix));
