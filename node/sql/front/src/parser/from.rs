@@ -173,6 +173,10 @@ impl Cursor<'_> {
                 let column = cursor.any_ident()?;
                 if cursor.at(Token::Word) {
                     column_types.push((column.clone(), cursor.type_name()?));
+                    if cursor.at_word("COLLATE") {
+                        let feature = "COLLATE in a column definition list";
+                        return Err(ParseError::unsupported(feature, cursor.pos()));
+                    }
                 }
                 Ok(column)
             })?;

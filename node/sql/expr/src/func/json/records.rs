@@ -5,7 +5,8 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use crdb_value::cast::cast_to_spec;
-use crdb_value::json::raw::{Parts, split, unquoted};
+use crdb_value::json::quoted;
+use crdb_value::json::raw::{Parts, check_escapes, split, unquoted};
 use crdb_value::{
     ArrayValue, Datum, Fields, Record, Result, SqlError, SqlState, SqlType as S, TypeSpec,
 };
@@ -36,6 +37,8 @@ fn counted(ctx: &EvalCtx<'_>, bytes: &Cell<usize>, value: Datum) -> Result<Datum
 fn value(ctx: &EvalCtx<'_>, bytes: &Cell<usize>, json: &str, spec: TypeSpec) -> Result<Datum> {
     let text = match spec.ty {
         _ if json == "null" => return counted(ctx, bytes, Datum::Null),
+        // PostgreSQL decodes a string and encodes it again.
+        S::Json if json.starts_with('"') => quoted(&unquoted(json)?),
         S::Json | S::Jsonb => json.to_owned(),
         S::Array(elem) if !json.starts_with('"') => {
             return array(ctx, bytes, json, spec.element().unwrap_or(TypeSpec::plain(*elem)));
@@ -104,19 +107,25 @@ fn result_row(
     populate(ctx, bytes, object, (ctx.binding.result, &fields, base))
 }
 
-fn source(ctx: &EvalCtx<'_>, args: &[Datum]) -> Option<String> {
-    args.last().filter(|it| !it.is_null()).map(|it| it.to_text(S::Json, &ctx.format()))
+/// Returns the text of a call's JSON. PostgreSQL decodes all its strings, even the unused ones.
+fn source(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Option<String>> {
+    let Some(json) = args.last().filter(|it| !it.is_null()) else { return Ok(None) };
+    let text = json.to_text(S::Json, &ctx.format());
+    if matches!(json, Datum::JsonText(_)) {
+        check_escapes(&text)?;
+    }
+    Ok(Some(text))
 }
 
 fn to_record(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    match source(ctx, args) {
+    match source(ctx, args)? {
         Some(object) => result_row(ctx, &Cell::new(0), args, &object),
         None => Ok(args.first().cloned().unwrap_or_default()),
     }
 }
 
 fn to_records(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let (bytes, Some(array)) = (Cell::new(0), source(ctx, args)) else { return Ok(Datum::Null) };
+    let (bytes, Some(array)) = (Cell::new(0), source(ctx, args)?) else { return Ok(Datum::Null) };
     let all = elements(&array)?.into_iter().map(|it| result_row(ctx, &bytes, args, it));
     rows(all.collect::<Result<Vec<_>>>()?)
 }

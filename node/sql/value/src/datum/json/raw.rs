@@ -43,6 +43,24 @@ pub fn unquoted(part: &str) -> Result<String> {
     }
 }
 
+/// Fails if a string anywhere in a valid JSON text has a `\u` escape that stands for no text.
+pub fn check_escapes(text: &str) -> Result<()> {
+    let (mut start, mut is_escaped) = (None, false);
+    for (at, byte) in text.bytes().enumerate() {
+        match (byte, start) {
+            _ if std::mem::take(&mut is_escaped) => {}
+            (b'\\', _) => is_escaped = true,
+            (b'"', None) => start = Some(at),
+            (b'"', Some(from)) => {
+                text.get(from..=at).filter(|it| it.contains("\\u")).map(unquoted).transpose()?;
+                start = None;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
 struct Scanner<'a> {
     rest: &'a str,
 }
