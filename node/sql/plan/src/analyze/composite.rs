@@ -41,7 +41,7 @@ impl Analyzer<'_> {
                     }
                     whole => whole,
                 };
-                let fields = self.fields(value)?;
+                let fields = self.selectable_fields(value)?;
                 self.bind(|it| it.add_fields(Some(field.pos), &fields));
                 values.extend(fields.into_iter().map(|(_, field)| field));
             } else {
@@ -145,6 +145,25 @@ impl Analyzer<'_> {
             .collect())
     }
 
+    /// Like [`Self::fields`], with the names that select the fields. Those of a direct reference to
+    /// a whole row are its column aliases. A stored query always uses the aliases, because they
+    /// hide the renaming of columns from it.
+    pub(super) fn selectable_fields(&self, record: Typed) -> Result<Vec<(String, Typed)>> {
+        let is_direct = match &record.expr {
+            Raw::Case { branches, .. } => matches!(branches[..], [(_, Raw::Const(Datum::Null))]),
+            other => matches!(other, Raw::Record(..)),
+        };
+        let is_stored =
+            self.bindings.is_some() || self.views.is_definition || !self.views.open.is_empty();
+        let aliases = (self.field_aliases.get(&record.spec.typmod))
+            .filter(|_| record.ty() == SqlType::Record && (is_direct || is_stored));
+        let mut fields = self.fields(record)?;
+        for ((name, _), alias) in fields.iter_mut().zip(aliases.into_iter().flatten()) {
+            name.clone_from(alias);
+        }
+        Ok(fields)
+    }
+
     /// Analyzes `(e).name`. The name `*` returns the whole record.
     pub(super) fn field(
         &mut self,
@@ -162,7 +181,8 @@ impl Analyzer<'_> {
         if name.value == ALL_FIELDS {
             return Ok(record);
         }
-        let found = self.fields(record)?.into_iter().find(|(field, _)| *field == name.value);
+        let fields = self.selectable_fields(record)?;
+        let found = fields.into_iter().find(|(field, _)| *field == name.value);
         found.map(|(_, value)| value).ok_or_else(|| {
             let message =
                 format!("could not identify column \"{}\" in record data type", name.value);
@@ -189,7 +209,7 @@ impl Analyzer<'_> {
             it.whole_rows.extend(table.first().map(|first| (first.pos, names)));
         });
         self.gate_whole_row(&columns)?;
-        let (mut members, mut absent) = (Vec::new(), Vec::new());
+        let (mut members, mut aliases, mut absent) = (Vec::new(), Vec::new(), Vec::new());
         for column in &columns {
             let parts = [table, &[ast::Ident::synthetic(&column.name)]].concat();
             // The columns of a subquery may have the same name.
@@ -203,10 +223,15 @@ impl Analyzer<'_> {
             if !column.hidden || column.merged {
                 let stored = column.origin.as_ref().and_then(|(table, at)| table.columns.get(*at));
                 let unused = stored.filter(|_| is_unused_alias(&column.name));
-                members.push((unused.map_or(&column.name, |it| &it.name).clone(), value));
+                let alias = unused.map_or(&column.name, |it| &it.name);
+                members.push((column.field_name.as_ref().unwrap_or(alias).clone(), value));
+                aliases.push(alias.clone());
             }
         }
         let mut row = self.record(members)?;
+        if columns.iter().any(|it| it.field_name.is_some()) {
+            self.field_aliases.insert(row.spec.typmod, aliases);
+        }
         // For an unmatched row of an outer join, the value is NULL rather than a row of NULLs.
         if let Some(absent) = Raw::all_of(absent) {
             row.expr = Raw::Case {

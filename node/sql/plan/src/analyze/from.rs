@@ -125,6 +125,7 @@ impl Analyzer<'_> {
         let ast::TableRef { name, alias, index_hint, .. } = item;
         let relation = self.lookup(name)?;
         let (id, is_stored) = (relation.id(), matches!(relation, NamedRelation::Table(..)));
+        let has_row_type = !matches!(relation, NamedRelation::Cte(_));
         let (plan, mut scope) = match relation {
             NamedRelation::Table(table, database) => {
                 let table = table.require(&mut self.needs, self.run_as, SELECT);
@@ -184,6 +185,7 @@ impl Analyzer<'_> {
             }
         };
         if let Some(alias) = alias {
+            self.keep_field_names(&mut scope, alias, has_row_type);
             apply_alias(&mut scope, alias)?;
         }
         apply_hint(None, index_hint.as_ref().filter(|_| !is_stored))?;
@@ -246,6 +248,7 @@ impl Analyzer<'_> {
         let table =
             function.alias.as_ref().map_or(function.call.name.last(), |it| &it.name).value.clone();
         let single = !call.ty().is_row();
+        let has_row_type = matches!(call.ty(), SqlType::Composite(_)) && !function.ordinality;
         // A single column takes the table's name, unless the function names it.
         let column = match &*name {
             "pg_partition_ancestors" => "relid",
@@ -277,9 +280,19 @@ impl Analyzer<'_> {
         let (plan, mut scope) =
             self.with_ordinality((plan.node, scope), function.ordinality, function.alias.as_ref());
         if let Some(alias) = &function.alias {
+            self.keep_field_names(&mut scope, alias, has_row_type);
             apply_alias(&mut scope, alias)?;
         }
         Ok((plan, scope))
+    }
+
+    /// Saves the names that `alias` is about to replace. In PostgreSQL, a whole row that has a
+    /// named type keeps that type's names.
+    fn keep_field_names(&self, scope: &mut Scope, alias: &ast::TableAlias, has_row_type: bool) {
+        if has_row_type && self.has_postgres_overloads() {
+            let renamed = scope.columns.iter_mut().filter(|it| !it.hidden).zip(&alias.columns);
+            renamed.for_each(|(it, _)| it.field_name = Some(it.name.clone()));
+        }
     }
 
     fn with_ordinality(

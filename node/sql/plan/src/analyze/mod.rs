@@ -185,6 +185,8 @@ pub(crate) struct Analyzer<'a> {
     records: Vec<Fields>,
     /// The collations of the fields of those types in which one is not the default.
     field_collations: BTreeMap<i32, Vec<Derivation>>,
+    /// The column aliases of those types that are whole rows with other names for their fields.
+    field_aliases: BTreeMap<i32, Vec<String>>,
     /// The collations of the operands so far of the expression that is being analyzed.
     operands: Operands,
     /// The constraints of the types that were needed so far.
@@ -261,6 +263,7 @@ impl<'a> Analyzer<'a> {
             staged: None,
             records: Vec::new(),
             field_collations: BTreeMap::new(),
+            field_aliases: BTreeMap::new(),
             operands: Operands::NONE,
             value_checks: HashMap::new(),
             in_aggregate: false,

@@ -22,6 +22,8 @@ pub(crate) struct ScopeColumn {
     /// The database and schema of the table, for qualified references.
     pub(super) schema: Option<(String, String)>,
     pub(super) name: String,
+    /// Its name in the row type of its relation or function, if an alias has replaced that.
+    pub(super) field_name: Option<String>,
     pub(super) spec: TypeSpec,
     pub(super) collation: Derivation,
     /// Whether `*` omits the column.
@@ -45,6 +47,7 @@ impl ScopeColumn {
             table,
             schema: None,
             name,
+            field_name: None,
             spec,
             collation: Derivation::Default,
             hidden: false,

@@ -134,7 +134,7 @@ impl Analyzer<'_> {
                 }
                 ast::SelectItem::ExprWildcard(e) => {
                     let record = self.expr(scope, e, SELECT)?;
-                    let fields = self.fields(record)?;
+                    let fields = self.selectable_fields(record)?;
                     self.bind(|it| it.add_fields(record_pos(e), &fields));
                     if let Some((bindings, pos)) = self.bindings.as_mut().zip(wildcard_pos(item)) {
                         let position = |(_, it): &(String, Typed)| match it.expr {
