@@ -346,6 +346,64 @@ DROP INDEX CONCURRENTLY by_a;
 
 ROLLBACK;
 
+-- The collation of a name passes through operators, ANY, ALL, subqueries and definitions.
+
+CREATE TABLE names (t text, n name, d name COLLATE "default", c text COLLATE "C", a name[]);
+
+INSERT INTO names VALUES ('É', 'É', 'É', 'É', '{É}');
+
+SELECT c ~* ANY (ARRAY['é']) AS c, c !~* ALL (ARRAY['é']) AS negated, n ~ ALL ('{\\w}') AS n, t ~* ANY (ARRAY['é']) AS t, c ~* ANY (SELECT 'é') AS query, c ~* ANY (ARRAY['é', NULL]) AS unknown FROM names;
+
+SELECT 'é' ~* ANY (a) AS a, 'é' ILIKE ANY (a) AS a_like, 'é' ILIKE ANY (SELECT n FROM names) AS n, 'é' ~* ANY (SELECT t::name FROM names) AS t FROM names;
+
+SELECT lower(n::text) AS n, lower(n || '') AS joined, lower(d) AS d, lower(coalesce(d, d)) AS dd, lower(coalesce(d, n)) AS dn, lower(coalesce(d, 'x')) AS literal, lower(CASE WHEN true THEN d END) AS no_else FROM names;
+
+SELECT lower(x) AS x, lower(y) AS y, lower(z) AS z FROM (SELECT t::name, n COLLATE "default", n::text FROM names) AS s (x, y, z);
+
+CREATE TABLE copied_names AS SELECT t::name AS x, n, n::text AS z, d FROM names;
+
+SELECT lower(x) AS x, lower(n) AS n, lower(z) AS z, lower(d) AS d FROM copied_names;
+
+SELECT attname, attcollation, typcollation FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = 'copied_names'::regclass AND attname IN ('x', 'n', 'z', 'd') ORDER BY attnum;
+
+WITH RECURSIVE r (x, i) AS (SELECT n::text, 1 FROM names UNION ALL SELECT x || c, i + 1 FROM r, names WHERE i < 2) SELECT lower(x) FROM r ORDER BY i;
+
+INSERT INTO names (n) VALUES ('é');
+
+CREATE UNIQUE INDEX ON names (lower((n)::text));
+
+-- A whole row of a named type keeps that type's names under column aliases.
+
+CREATE TABLE aliased (k int PRIMARY KEY, v text);
+
+INSERT INTO aliased VALUES (1, 'a');
+
+SELECT json_populate_record(x, '{"a":7,"v":"b"}')::text AS filled, to_json(x), (x).a, (x).* FROM aliased AS x (a);
+
+SELECT (r).k, (r).* FROM (SELECT x AS r FROM aliased AS x (a)) AS s;
+
+SELECT to_json(x) FROM (SELECT * FROM aliased) AS x (a);
+
+CREATE TYPE json_pair AS (j json, s text);
+
+SELECT to_json(x) FROM json_populate_record(NULL::json_pair, '{"s":"a"}') AS x (p, q);
+
+CREATE VIEW aliased_rows AS SELECT to_json(r) AS j, (r).v FROM (SELECT x AS r FROM aliased AS x (a)) AS s;
+
+ALTER TABLE aliased RENAME v TO w;
+
+SELECT * FROM aliased_rows;
+
+-- The functions that fill records decode every string.
+
+SELECT j FROM json_populate_record(NULL::json_pair, '{"j":"\u00e9\/\u000a"}');
+
+SELECT j FROM json_populate_record(NULL::json_pair, '{"j":["\u00e9", "\"\\u0000"]}');
+
+SELECT j FROM json_populate_record(NULL::json_pair, '{"unused":["\u0000"]}');
+
+SELECT * FROM json_to_record('{"a":"x"}') AS x (a text COLLATE "C");
+
 -- The released dialects keep their results.
 
 SET dialect = postgresql;

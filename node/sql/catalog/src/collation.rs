@@ -4,6 +4,7 @@
 
 use std::sync::LazyLock;
 
+use crdb_settings::Dialect;
 use crdb_sqlfront::ast;
 use crdb_value::system_names::{DEFAULT_COLLATION, PG_CATALOG};
 use crdb_value::{Result, SqlError, SqlState, SqlType};
@@ -84,14 +85,15 @@ pub fn find(name: &ast::ObjectName) -> Result<u32> {
     })
 }
 
-/// Resolves the COLLATE clause of a column of type `ty`. Returns `None` for the default.
+/// Resolves the COLLATE clause of a column of type `ty`. Returns `None` for the default,
+/// unless the column is a `name`, which has the collation "C" without the clause.
 pub fn of_column(name: Option<&ast::ObjectName>, ty: SqlType) -> Result<Option<u32>> {
     let Some(name) = name else { return Ok(None) };
     let oid = find(name)?;
     if !ty.element().is_string() || is_language(oid) && !is_collatable(ty) {
         return Err(not_collatable_error(ty, name));
     }
-    Ok(Some(oid).filter(|oid| *oid != DEFAULT_COLLATION))
+    Ok(Some(oid).filter(|oid| *oid != DEFAULT_COLLATION || ty.element() == SqlType::Name))
 }
 
 /// Returns the name of a collation.
@@ -103,8 +105,13 @@ pub fn name(oid: u32) -> Option<&'static str> {
 }
 
 /// Returns the OID that the catalog shows for a value of type `ty` with a column's `collation`.
-pub fn shown_oid(collation: Option<u32>, ty: SqlType) -> u32 {
-    collation.unwrap_or(if ty.is_string() { DEFAULT_COLLATION } else { 0 })
+/// A dump has a COLLATE clause only where that differs from the OID of the type.
+pub fn shown_oid(collation: Option<u32>, ty: SqlType, dialect: Dialect) -> u32 {
+    collation.unwrap_or(match ty {
+        SqlType::Name if dialect.rules().has_postgres_catalogs => C_COLLATION,
+        _ if ty.is_string() => DEFAULT_COLLATION,
+        _ => 0,
+    })
 }
 
 #[cfg(test)]

@@ -73,7 +73,11 @@ fn index_row(listing: &Listing<'_>, table: &TableDesc, index: &SecondaryIndex) -
         per_part(S::Oid, &|part| oid(if has_classes { operator_class::oid_of(part) } else { 0 })),
         per_part(S::Oid, &|part| {
             let column = table.column_by_id(part.column).and_then(|at| table.columns.get(at));
-            oid(collation::shown_oid(column.and_then(|it| it.collation), key_type(table, part).ty))
+            oid(collation::shown_oid(
+                column.and_then(|it| it.collation),
+                key_type(table, part).ty,
+                dialect,
+            ))
         }),
     ]
 }

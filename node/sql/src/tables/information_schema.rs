@@ -2,7 +2,7 @@
 
 use crdb_sql_catalog::definition::Style;
 use crdb_sql_catalog::{ColumnDesc, SequenceDesc};
-use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
+use crdb_value::system_names::{DEFAULT_COLLATION, INFORMATION_SCHEMA, PG_CATALOG};
 use crdb_value::{Datum, Row, SqlType as S, TypeSpec, interval};
 
 use super::user_types::spec_of;
@@ -166,6 +166,7 @@ pub(super) fn column(
     };
     let modifier = (ty == S::Interval).then(|| interval::typmod_text(spec.typmod));
     let fields = modifier.and_then(|it| it.strip_prefix(' ').map(str::to_ascii_uppercase));
+    let collation = c.collation.filter(|it| *it != DEFAULT_COLLATION);
     let mut row = vec![
         listing.database(),
         text(schema),
@@ -190,7 +191,7 @@ pub(super) fn column(
         radix,
         digits_of_seconds,
         fields.map_or(Datum::Null, text),
-        c.collation.and_then(crdb_sql_catalog::collation::name).map_or(Datum::Null, text),
+        collation.and_then(crdb_sql_catalog::collation::name).map_or(Datum::Null, text),
         Datum::Null,
         listing.database(),
         listing.catalog.enum_of(ty).map_or(text(PG_CATALOG), |it| listing.schema(it.schema)),
@@ -205,7 +206,7 @@ pub(super) fn column(
         yes_or_no(false),
         yes_or_no(identity.is_some_and(|it| it.cycle)),
     ];
-    if c.collation.is_some() {
+    if collation.is_some() {
         let at = COLUMNS.iter().position(|(name, _)| *name == "collation_catalog");
         row.resize(at.unwrap_or(row.len()), Datum::Null);
         row.extend([listing.database(), text(PG_CATALOG)]);

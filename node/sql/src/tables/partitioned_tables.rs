@@ -35,9 +35,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("partexprs", S::Text),
         ],
         &[("partrelid", Key::Oid)],
-        |listing| {
-            listing.tables.iter().filter_map(|it| partitioned_table(listing.catalog, it)).collect()
-        },
+        |listing| listing.tables.iter().filter_map(|it| partitioned_table(listing, it)).collect(),
     ),
 ];
 
@@ -56,7 +54,8 @@ fn inherits(listing: &Listing<'_>) -> Vec<Row> {
     rows
 }
 
-fn partitioned_table(catalog: &CatalogData, table: &TableDesc) -> Option<Row> {
+fn partitioned_table(listing: &Listing<'_>, table: &TableDesc) -> Option<Row> {
+    let (catalog, dialect) = (listing.catalog, listing.dialect());
     let key = table.partition_key()?;
     let mut partitions = catalog.partitions_of(table.id);
     let default = partitions.find(|it| it.partition_of().is_some_and(|it| it.is_default()));
@@ -78,7 +77,7 @@ fn partitioned_table(catalog: &CatalogData, table: &TableDesc) -> Option<Row> {
                 ..Default::default()
             }))
         }),
-        per_column(S::Oid, &|it| oid(collation::shown_oid(it.collation, it.spec.ty))),
+        per_column(S::Oid, &|it| oid(collation::shown_oid(it.collation, it.spec.ty, dialect))),
         Datum::Null,
     ])
 }

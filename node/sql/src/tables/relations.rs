@@ -1,5 +1,6 @@
 //! The rows of `pg_class`, `pg_attribute`, `pg_attrdef` and `pg_tables`.
 
+use crdb_settings::Dialect;
 use crdb_sql_catalog::columns::dropped_name;
 use crdb_sql_catalog::definition::Style;
 use crdb_sql_catalog::{
@@ -218,7 +219,7 @@ impl<'a> Attribute<'a> {
         }
     }
 
-    fn row(self, relation: u32, at: usize) -> Row {
+    fn row(self, relation: u32, at: usize, dialect: Dialect) -> Row {
         let (ty, (declared, typmod)) = (self.spec.ty, self.spec.declared());
         vec![
             oid(relation),
@@ -239,7 +240,7 @@ impl<'a> Attribute<'a> {
             text(if self.generated { "s" } else { "" }),
             Datum::Bool(self.dropped),
             Datum::Bool(self.hidden),
-            oid(collation::shown_oid(self.collation, ty)),
+            oid(collation::shown_oid(self.collation, ty, dialect)),
             Datum::Bool(!self.inherited),
             int(i64::from(self.inherited)),
             self.acl,
@@ -256,12 +257,12 @@ impl<'a> Attribute<'a> {
 }
 
 pub(super) fn attributes(listing: &Listing<'_>) -> Vec<Row> {
-    let mut rows = Vec::new();
+    let (mut rows, dialect) = (Vec::new(), listing.dialect());
     for table in listing.tables_and_views() {
         let dropped = |at: usize| {
             let name = dropped_name(at + 1);
             let attribute = Attribute::new(&name, TypeSpec::plain(S::Int8));
-            Attribute { dropped: true, ..attribute }.row(table.oid(), at)
+            Attribute { dropped: true, ..attribute }.row(table.oid(), at, dialect)
         };
         let mut next = 0;
         for (at, column) in table.shown_columns(listing.dialect()) {
@@ -277,7 +278,7 @@ pub(super) fn attributes(listing: &Listing<'_>) -> Vec<Row> {
                 acl: super::acl::column_acl(&listing.catalog.roles, &table.acl, column.id),
                 ..Attribute::new(&column.name, column.spec)
             };
-            rows.push(attribute.row(table.oid(), at));
+            rows.push(attribute.row(table.oid(), at, dialect));
         }
         rows.extend((next..table.last_column_number()).map(dropped));
         // An index is a relation with columns of its own; psql and JDBC read them.
@@ -286,14 +287,18 @@ pub(super) fn attributes(listing: &Listing<'_>) -> Vec<Row> {
             let stored = index.stored.iter().filter_map(|id| table.column_with_id(*id));
             let columns = key.chain(stored.map(|column| (column.name.clone(), column.spec)));
             for (at, (name, spec)) in columns.enumerate() {
-                rows.push(Attribute::new(&name, spec).row(index.oid, at));
+                rows.push(Attribute::new(&name, spec).row(index.oid, at, dialect));
             }
         }
     }
     for (_, composite) in listing.composites() {
         for (at, attribute) in composite.attributes.iter().enumerate() {
             let spec = spec_of(listing.catalog, attribute.ty);
-            rows.push(Attribute::new(&attribute.name, spec).row(composite.relation_oid, at));
+            rows.push(Attribute::new(&attribute.name, spec).row(
+                composite.relation_oid,
+                at,
+                dialect,
+            ));
         }
     }
     let sequences =
@@ -305,7 +310,7 @@ pub(super) fn attributes(listing: &Listing<'_>) -> Vec<Row> {
     for (relation, columns, not_null) in sequences.chain(virtuals) {
         for (at, (name, ty)) in columns.iter().enumerate() {
             let attribute = Attribute { not_null, ..Attribute::new(name, TypeSpec::plain(*ty)) };
-            rows.push(attribute.row(relation, at));
+            rows.push(attribute.row(relation, at, dialect));
         }
     }
     rows

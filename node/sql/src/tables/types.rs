@@ -1,5 +1,7 @@
 //! `pg_type` and `pg_proc`: the types, and the functions that read and write them.
 
+use crdb_settings::Dialect;
+use crdb_sql_catalog::collation;
 use crdb_sql_catalog::type_forms::DomainDesc;
 use crdb_sql_expr::func::procs;
 use crdb_sql_expr::func::procs::IoFunction;
@@ -91,9 +93,10 @@ pub(super) const TABLES: &[VirtualTable] = &[
 ];
 
 fn types(info: &SessionInfo) -> Result<Vec<Row>> {
+    let dialect = info.env.dialect;
     let all = S::scalars().iter().flat_map(|ty| [Some(*ty), ty.array_of()]).flatten();
     let mut rows: Vec<Row> =
-        all.map(|ty| TypeRow::of(ty).row(PG_CATALOG_OID, oid(ROOT_OID))).collect();
+        all.map(|ty| TypeRow::of(ty).row(PG_CATALOG_OID, oid(ROOT_OID), dialect)).collect();
     let Some(catalog) = &info.env.catalog else { return Ok(rows) };
     for desc in listed_enums(info) {
         let mut own = TypeRow::of(desc.ty());
@@ -103,7 +106,9 @@ fn types(info: &SessionInfo) -> Result<Vec<Row>> {
             own.default = domain_default(info, catalog, domain);
         }
         let array = desc.ty().array_of().map(TypeRow::of);
-        let rest = |it: TypeRow<'_>| it.row(catalog.schema_oid(desc.schema), owner_oid(&desc.acl));
+        let rest = |it: TypeRow<'_>| {
+            it.row(catalog.schema_oid(desc.schema), owner_oid(&desc.acl), dialect)
+        };
         rows.extend([own].into_iter().chain(array).map(rest));
     }
     Ok(rows)
@@ -152,7 +157,7 @@ impl TypeRow<'_> {
         Self { ty, values: ty, relation: 0, domain: None, default: Datum::Null }
     }
 
-    fn row(self, schema: u32, owner: Datum) -> Row {
+    fn row(self, schema: u32, owner: Datum, dialect: Dialect) -> Row {
         let Self { ty, values, relation, domain, default } = self;
         let elem = match ty.vector_as_array() {
             S::Array(elem) => elem.oid(),
@@ -194,7 +199,7 @@ impl TypeRow<'_> {
             oid(domain.map_or(0, |it| it.base.oid)),
             int(domain.map_or(-1, |it| it.base.typmod)),
             int(i64::from(domain.is_some() && values != values.element())),
-            oid(if values.is_string() { 100 } else { 0 }),
+            oid(collation::shown_oid(None, values, dialect)),
             default.clone(),
             default,
             Datum::Null,

@@ -20,6 +20,7 @@ use unicode_normalization::UnicodeNormalization;
 use unicode_segmentation::UnicodeSegmentation;
 
 use super::builtin::{Builtin, check_length, str_at};
+use super::op;
 use crate::regex::Search;
 use crate::{EvalCtx, like};
 
@@ -179,15 +180,29 @@ pub fn has_classes(name: &str, pattern: &str) -> bool {
         || ignores_case && (!pattern.is_ascii() || has_escape("uUx0123456789"))
 }
 
-/// Applies the operator that its first argument names, under a collation that knows only ASCII's
+/// Applies the regular expression operator `name` under a collation that knows only ASCII's
 /// letters.
-pub static MATCH_ASCII: Builtin = Builtin::new("ascii_match", &[], SqlType::Bool, |ctx, args| {
-    let [name, text, pattern] = [0, 1, 2].map(|at| str_at(args, at));
+fn match_ascii(ctx: &EvalCtx<'_>, [name, text, pattern]: [&str; 3]) -> Result<Datum> {
     let flags = if name.ends_with('*') { "i" } else { "" };
     let search =
         Search::in_locale(&ctx.env.node.limits, RegexLocale::Ascii, text, (pattern, flags))?;
     Ok(Datum::Bool(search.has_match()? != name.starts_with('!')))
+}
+
+/// Applies the operator that its first argument names, under a collation of bytes.
+pub static MATCH_ASCII: Builtin = Builtin::new("ascii_match", &[], SqlType::Bool, |ctx, args| {
+    match_ascii(ctx, [0, 1, 2].map(|at| str_at(args, at)))
 });
+
+/// Like [`op::MATCH_PATTERNS`], for regular expressions under a collation of bytes.
+pub static MATCH_ASCII_PATTERNS: Builtin =
+    Builtin::new("ascii_any", &[], SqlType::Bool, |ctx, args| {
+        op::match_each(args, |text, pattern| {
+            let [text, pattern] = [text, pattern].map(|it| it.as_str().unwrap_or_default());
+            match_ascii(ctx, [str_at(args, 0), text, pattern])
+        })
+    })
+    .non_strict();
 
 /// Rewrites a pattern of LIKE so that its escape character is the backslash, which has no case.
 fn with_backslashes(pattern: &str, escape: Option<char>) -> String {

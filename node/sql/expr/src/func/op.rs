@@ -9,7 +9,7 @@ use crdb_value::{
     Category, Datum, Decimal, Interval, Result, Semantics, SqlError, SqlState, SqlType as S,
 };
 
-use super::builtin::{BinaryFn, Builtin, OperatorFn};
+use super::builtin::{BinaryFn, Builtin, OperatorFn, str_at};
 use super::time::arithmetic as time;
 use super::{json, math, transcendental};
 use crate::regex::Search;
@@ -397,25 +397,34 @@ fn is_like(l: &Datum, r: &Datum, insensitive: bool, negated: bool) -> Result<Dat
 /// A [`pattern_op`] with ANY or ALL. Its arguments are the operator's name, whether ALL is meant,
 /// the text and the array of patterns.
 pub static MATCH_PATTERNS: Builtin = Builtin::new("any", &[], S::Bool, |ctx, args| {
-    let [Datum::Text(name), Datum::Bool(all), text, Datum::Array(patterns)] = args else {
-        return Ok(Datum::Null);
-    };
+    let name = str_at(args, 0);
     let op = regex_op::<true>(name)
         .filter(|_| ctx.is_postgres())
         .or(pattern_op(name))
         .ok_or_else(mismatch)?;
+    match_each(args, |text, pattern| op(ctx, text, pattern))
+})
+.non_strict()
+.by_semantics();
+
+/// Combines the results of `op` for each pattern in the arguments of [`MATCH_PATTERNS`].
+pub(super) fn match_each(
+    args: &[Datum],
+    op: impl Fn(&Datum, &Datum) -> Result<Datum>,
+) -> Result<Datum> {
+    let [_, Datum::Bool(all), text, Datum::Array(patterns)] = args else {
+        return Ok(Datum::Null);
+    };
     let results = patterns.items.iter().map(|pattern| {
         if text.is_null() || pattern.is_null() {
             Ok(None)
         } else {
-            op(ctx, text, pattern).map(|it| it.as_bool())
+            op(text, pattern).map(|it| it.as_bool())
         }
     });
     Ok(any_all(*all, results.collect::<Result<Vec<_>>>()?.into_iter())
         .map_or(Datum::Null, Datum::Bool))
-})
-.non_strict()
-.by_semantics();
+}
 
 fn shift(name: &'static str, l: S) -> Option<BinaryFn> {
     let f: OperatorFn = match name {

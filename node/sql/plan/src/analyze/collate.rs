@@ -10,6 +10,7 @@ use crdb_sql_expr::func::collate::{FROM_SORT_KEY, INITCAP, LOWER, SORT_KEY, UPPE
 use crdb_sql_expr::func::{Builtin, Source};
 use crdb_sql_expr::{Binding, CmpOp, Expr, FuncRef};
 use crdb_sqlfront::ast;
+use crdb_value::system_names::DEFAULT_COLLATION;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
@@ -108,7 +109,10 @@ pub(super) fn stored_collation(
     column: &Column,
 ) -> Result<Option<u32>> {
     let keeps_all = info.env.dialect.rules().has_postgres_overloads;
+    let is_name = column.ty.element() == SqlType::Name;
     match column.collation.of_output() {
+        Derivation::DefaultOfName if keeps_all && is_name => Ok(Some(DEFAULT_COLLATION)),
+        Derivation::FromName if keeps_all && !is_name => Ok(Some(collation::C_COLLATION)),
         Derivation::Missing => Err(indeterminate_error(&format!("column \"{name}\""))),
         Derivation::Untracked if is_collatable(column.ty) => Err(untracked_error()),
         known => Ok(known.oid().filter(|it| keeps_all || is_language(*it))),
@@ -122,13 +126,15 @@ impl Analyzer<'_> {
         e: &ast::Expr,
         analyze: impl FnOnce(&mut Self) -> Result<Typed>,
     ) -> Result<Typed> {
-        use ast::Expr::{
-            ArraySubquery, Cast, Collate, Column, Field, Literal, Placeholder, Row, Subquery,
-        };
+        use ast::Expr::{ArraySubquery, Case, Collate, Column, Field, Row, Subquery};
         let outer = std::mem::replace(&mut self.operands, Operands::NONE);
         let typed = analyze(self);
-        let operands = std::mem::replace(&mut self.operands, outer);
+        let mut operands = std::mem::replace(&mut self.operands, outer);
         let mut typed = typed?;
+        if matches!(e, Case { otherwise: None, .. }) && typed.ty() == SqlType::Name {
+            // The implied `ELSE NULL` is an operand too.
+            operands = operands.and(SqlType::Unknown, Derivation::Default);
+        }
         if !matches!(
             e,
             Column(_) | Collate { .. } | Subquery(..) | ArraySubquery(..) | Field { .. } | Row(..)
@@ -136,13 +142,6 @@ impl Analyzer<'_> {
             typed.collation = self
                 .result_collation(operands, typed.ty())
                 .map_err(|it| it.with_position(e.pos().0))?;
-        }
-        if let Cast { expr, .. } = e
-            && typed.ty() == SqlType::Name
-            && !matches!(**expr, Literal(..) | Placeholder(..))
-            && operands.are_default_strings()
-        {
-            typed.collation = Derivation::DefaultOfName;
         }
         self.operands = outer.and(typed.ty(), typed.collation);
         Ok(typed)
@@ -212,7 +211,11 @@ impl Analyzer<'_> {
             let operands = Operands::NONE.and(first.ty, first.collation);
             let overall = self.checked(operands.and(later.ty, later.collation).input(first.ty))?;
             let is_strict = overall.has_language() || self.has_postgres_overloads();
-            if !is_strict || overall.of_output() == first.collation.of_output() {
+            let [own, all] = [first.collation, overall].map(|it| it.of_output().ignoring_names());
+            // A string that has "C" from a name agrees with one that has it from a column.
+            let is_c = |it| it == Derivation::Implicit(collation::C_COLLATION);
+            let given = Operands::NONE.and(first.ty, first.collation).strings();
+            if !is_strict || all == own || is_c(all) && given == Derivation::FromName {
                 continue;
             }
             if overall == Derivation::Untracked {
@@ -280,7 +283,7 @@ impl Analyzer<'_> {
     pub(super) fn case_collation(&self, operands: Operands, what: &str) -> Result<Option<u32>> {
         match self.determinate(operands.strings(), what)? {
             Derivation::Untracked => Err(untracked_error()),
-            Derivation::Default if operands.has_name && self.has_postgres_overloads() => {
+            Derivation::FromName if self.has_postgres_overloads() => {
                 Ok(Some(collation::C_COLLATION))
             }
             known => Ok(known.oid().filter(|it| is_language(*it) || self.has_postgres_overloads())),
@@ -303,6 +306,14 @@ impl Analyzer<'_> {
         Ok(self.case_collation(operands, "ILIKE")?.map(|oid| (exact, oid)))
     }
 
+    /// Whether the pattern operator `name` matches a regular expression under a collation of bytes.
+    pub(super) fn matches_ascii(&self, name: &str, operands: Operands) -> Result<bool> {
+        if name.contains("~~") {
+            return Ok(false);
+        }
+        Ok(self.case_collation(operands, "regular expression")?.is_some_and(|it| !is_language(it)))
+    }
+
     /// Applies the collation of its `operands` to a call whose arguments have these types.
     pub(super) fn collated_call(
         &self,
@@ -310,7 +321,7 @@ impl Analyzer<'_> {
         operands: Operands,
         types: &[(Source, SqlType)],
     ) -> Result<Raw> {
-        let is_plain = operands.strings() == Derivation::Default && !operands.has_name;
+        let is_plain = operands.strings() == Derivation::Default;
         let Some((_, ty)) = types.first().filter(|_| operands.has_language || !is_plain) else {
             return Ok(call);
         };

@@ -3,7 +3,6 @@
 //! A dialect with PostgreSQL's overloads chooses from its table. The others try the operators of
 //! release 0.1-10 first, by CockroachDB's rules.
 
-use crdb_sql_catalog::collation::is_language;
 use crdb_sql_expr::FuncRef;
 use crdb_sql_expr::func::collate::{LOWER, MATCH_ASCII, has_classes};
 use crdb_sql_expr::func::operators::{self, ResolvedOperator};
@@ -200,11 +199,7 @@ impl Analyzer<'_> {
         let [text, pattern] = operands;
         let is_plain =
             matches!(&pattern.expr, Raw::Const(Datum::Text(it)) if !has_classes(name, it));
-        if is_plain || name.contains("~~") {
-            return Ok(None);
-        }
-        let collation = self.case_collation(Operands::of(operands), "regular expression")?;
-        if collation.is_none_or(is_language) {
+        if is_plain || !self.matches_ascii(name, Operands::of(operands))? {
             return Ok(None);
         }
         let args = vec![

@@ -42,7 +42,7 @@ fn check_key_column(column: &ColumnDesc) -> Result<()> {
         return Err(SqlError::unsupported(format!("a partition key of type {ty}")));
     }
     match column.collation.map(collation::name) {
-        None | Some(Some("C" | "POSIX")) => Ok(()),
+        None | Some(Some("default" | "C" | "POSIX")) => Ok(()),
         Some(_) => Err(SqlError::unsupported("a partition key with a collation")),
     }
 }

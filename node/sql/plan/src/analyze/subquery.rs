@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sql_expr::func::array::STACK_ROWS;
-use crdb_sql_expr::func::collate::LOWER;
+use crdb_sql_expr::func::collate::{LOWER, MATCH_ASCII_PATTERNS};
 use crdb_sql_expr::func::syntax::{POSTGRES_ORDER, POSTGRES_ORDER_OF_ELEMENTS};
 use crdb_sql_expr::func::{BinaryFn, Builtin, op};
 use crdb_sql_expr::{Binding, CmpOp, Expr, FuncRef};
@@ -291,7 +291,9 @@ impl Analyzer<'_> {
                 self.subquery_expr(scope, &ast::Expr::ArraySubquery(query.clone(), q.pos), clause)?
             }
         };
-        let collated = self.pattern_collation(name, Operands::of([&text, &patterns]))?;
+        let operands = Operands::of([&text, &patterns]);
+        let collated = self.pattern_collation(name, operands)?;
+        let is_ascii = self.has_postgres_overloads() && self.matches_ascii(name, operands)?;
         let cased = |e| match collated {
             Some((_, oid)) => in_case(&LOWER, oid, e),
             None => e,
@@ -302,13 +304,9 @@ impl Analyzer<'_> {
             cased(self.coerce_implicit(text, SqlType::Text)?),
             cased(self.coerce_implicit(patterns, SqlType::Array(&SqlType::Text))?),
         ];
-        Ok(boolean(Raw::Call(
-            FuncRef::bound(
-                &op::MATCH_PATTERNS,
-                Binding { semantics: self.semantics(), ..Binding::NONE },
-            ),
-            args,
-        )))
+        let function = if is_ascii { &MATCH_ASCII_PATTERNS } else { &op::MATCH_PATTERNS };
+        let binding = Binding { semantics: self.semantics(), ..Binding::NONE };
+        Ok(boolean(Raw::Call(FuncRef::bound(function, binding), args)))
     }
 
     #[expect(clippy::too_many_arguments, reason = "the parts of one syntactic form")]

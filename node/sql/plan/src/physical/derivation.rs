@@ -10,8 +10,11 @@ pub enum Derivation {
     /// The database's collation. Types that have no collation use it too.
     #[default]
     Default,
-    /// The default, which a string keeps in a cast to `name`. Other names have the collation "C".
+    /// The default, even for a `name`. With [`Self::Default`], a name has the collation "C".
     DefaultOfName,
+    /// The collation "C" that a string takes from a `name`. It yields to that of a column, and only
+    /// the dialects with PostgreSQL's overloads heed it.
+    FromName,
     /// That of a column.
     Implicit(u32),
     /// That of a COLLATE clause.
@@ -30,7 +33,11 @@ pub enum Derivation {
 impl Derivation {
     /// Returns the derivation of a stored column.
     pub(crate) fn of_stored(collation: Option<u32>) -> Self {
-        collation.map_or(Self::Default, Self::Implicit)
+        match collation {
+            None => Self::Default,
+            Some(DEFAULT_COLLATION) => Self::DefaultOfName,
+            Some(oid) => Self::Implicit(oid),
+        }
     }
 
     /// Combines the collations of two operands.
@@ -38,11 +45,12 @@ impl Derivation {
         let strength = |it: Self| match it {
             Self::Missing => 0,
             Self::Default | Self::DefaultOfName => 1,
-            Self::Implicit(_) => 2,
-            Self::Conflict(a, b) => 3 + u8::from(is_language(a) || is_language(b)),
-            Self::Untracked => 5,
-            Self::Explicit(_) => 6,
-            Self::Mismatch(a, b) => 7 + u8::from(is_language(a) || is_language(b)),
+            Self::FromName => 2,
+            Self::Implicit(_) => 3,
+            Self::Conflict(a, b) => 4 + u8::from(is_language(a) || is_language(b)),
+            Self::Untracked => 6,
+            Self::Explicit(_) => 7,
+            Self::Mismatch(a, b) => 8 + u8::from(is_language(a) || is_language(b)),
         };
         match (self, other) {
             (Self::Implicit(a), Self::Implicit(b)) if a != b => Self::Conflict(a, b),
@@ -55,11 +63,16 @@ impl Derivation {
     /// Returns the derivation that an outer query sees for a subquery's column.
     pub(crate) fn of_output(self) -> Self {
         match self {
-            Self::Explicit(DEFAULT_COLLATION) | Self::DefaultOfName => Self::Default,
+            Self::Explicit(DEFAULT_COLLATION) => Self::DefaultOfName,
             Self::Explicit(oid) => Self::Implicit(oid),
             Self::Conflict(..) | Self::Mismatch(..) => Self::Missing,
             other => other,
         }
+    }
+
+    /// Returns the derivation without what it says about the type `name`.
+    pub(crate) fn ignoring_names(self) -> Self {
+        if matches!(self, Self::DefaultOfName | Self::FromName) { Self::Default } else { self }
     }
 
     /// Returns the collation, if there is one and it is not the default.
@@ -73,7 +86,7 @@ impl Derivation {
     /// Whether the collation of a language may be involved.
     pub(crate) fn has_language(self) -> bool {
         match self {
-            Self::Default | Self::DefaultOfName => false,
+            Self::Default | Self::DefaultOfName | Self::FromName => false,
             Self::Implicit(oid) | Self::Explicit(oid) => is_language(oid),
             Self::Conflict(a, b) | Self::Mismatch(a, b) => is_language(a) || is_language(b),
             Self::Missing | Self::Untracked => true,
