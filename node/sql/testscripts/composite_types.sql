@@ -303,3 +303,35 @@ SELECT n(i) FROM t
 CREATE TYPE raw AS (j json)
 
 SELECT '(1)'::raw = '(1)'::raw
+
+-- A table hides the types of its name in later schemas, but no built-in type.
+
+CREATE SCHEMA later
+
+CREATE TYPE later.hidden AS (b int)
+
+SET search_path = public, later
+
+CREATE VIEW uses_hidden AS SELECT ROW(1)::hidden AS h
+
+CREATE TABLE hidden (a int)
+
+CREATE TABLE date (a int)
+
+CREATE TABLE serial (a int)
+
+CREATE TABLE numbered (n serial, d date)
+
+SELECT to_json(json_populate_record(NULL::hidden, '{"a": 1, "b": 2}'))
+
+SELECT ROW(1)::hidden
+
+CREATE TABLE holder (h hidden)
+
+SELECT to_json(h) FROM uses_hidden
+
+SELECT json_populate_record(NULL::date, '{"a": 1}')
+
+SET search_path = later, public
+
+SELECT to_json(json_populate_record(NULL::hidden, '{"a": 1, "b": 2}'))

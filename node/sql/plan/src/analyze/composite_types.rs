@@ -14,7 +14,7 @@ use crdb_value::{
 
 use super::Analyzer;
 use super::call::{function_name, needless_definitions_error, undefined};
-use super::enums::user_type;
+use super::enums::is_row_type;
 use super::names::{NamedRelation, lookup_table};
 use super::raw::{Raw, SharedOperands, Typed, Unplanned};
 use super::scope::{Clause, Scope};
@@ -294,7 +294,7 @@ impl Analyzer<'_> {
             && self.home.is_none()
             && !self.is_new_definition
             && ty.array_depth == 0
-            && user_type(self.info, self.snapshot, &ty.name).is_none()
+            && is_row_type(self.info, self.snapshot, &ty.name)
             && let Ok(NamedRelation::Table(table, _)) = lookup_table(self.info, self.snapshot, &ty.name)
         {
             let columns = table.columns().iter().filter(|it| it.is_public() && !it.hidden);

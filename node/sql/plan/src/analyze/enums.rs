@@ -83,6 +83,9 @@ pub(super) fn column_type(
     database: u64,
     name: &ast::TypeName,
 ) -> Result<TypeSpec> {
+    if info.env.dialect.rules().has_postgres_overloads && is_row_type(info, catalog, &name.name) {
+        return Err(row_type_error(name));
+    }
     let spec = type_spec(name, info.env.dialect, user_type(info, catalog, &name.name))?;
     check_type_database(catalog, database, spec.ty.oid())?;
     with_domain(catalog, spec)
@@ -101,6 +104,27 @@ pub(super) fn user_type(
         && !built_in_type(name.last())
             .is_some_and(|it| it.is_new_in_0_2() && it.element() != SqlType::Json);
     if is_built_in { None } else { info.env.path.user_type(catalog, &parts) }
+}
+
+/// Whether PostgreSQL would take the name of a type for the row type of a table or view. It hides
+/// the types of later schemas in the search path, but no built-in one.
+pub(super) fn is_row_type(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    name: &ast::ObjectName,
+) -> bool {
+    if matches!(name.parts.as_slice(), [only] if built_in_type(only).is_some()) {
+        return false;
+    }
+    let has_type = |schema, name: &str| catalog.user_type(schema, name).is_some();
+    let has_table = |schema, name: &str| catalog.table(schema, name).is_some();
+    let has = |schema, name: &str| has_type(schema, name) || has_table(schema, name);
+    object_name(&info.env.path, catalog, name, has)
+        .is_ok_and(|it| has_table(it.schema, &it.name) && !has_type(it.schema, &it.name))
+}
+
+fn row_type_error(ty: &ast::TypeName) -> SqlError {
+    SqlError::unsupported("the row type of a table").with_position(ty.pos.0)
 }
 
 /// Resolves the name of a type in an expression that a table of `database` stores.
@@ -222,18 +246,13 @@ impl Analyzer<'_> {
     pub(super) fn cast_type(&mut self, ty: &ast::TypeName) -> Result<TypeSpec> {
         let stored = self.home.and_then(|database| stored_type(self.snapshot, database, &ty.name));
         let user = stored.or_else(|| user_type(self.info, self.snapshot, &ty.name));
-        let spec = type_spec(ty, self.dialect, user).map_err(|error| {
-            let has = |schema, name: &str| self.snapshot.has_relation(schema, name);
-            let is_row_type = error.code == SqlState::UNDEFINED_OBJECT
-                && self.has_postgres_overloads()
-                && object_name(&self.info.env.path, self.snapshot, &ty.name, has)
-                    .is_ok_and(|it| self.snapshot.has_relation(it.schema, &it.name));
-            if is_row_type {
-                SqlError::unsupported("the row type of a table").with_position(ty.pos.0)
-            } else {
-                error
-            }
-        })?;
+        if stored.is_none()
+            && self.has_postgres_overloads()
+            && is_row_type(self.info, self.snapshot, &ty.name)
+        {
+            return Err(row_type_error(ty));
+        }
+        let spec = type_spec(ty, self.dialect, user)?;
         if spec.ty.is_new_in_0_2() || spec.has_interval_fields() || ty.array_depth > 1 {
             self.gate(&format!("the type {ty}"))?;
         }
