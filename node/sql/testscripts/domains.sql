@@ -374,3 +374,41 @@ CREATE DOMAIN nested AS int CHECK (VALUE::pos > 1)
 CREATE DOMAIN sorted AS text COLLATE "C"
 
 SELECT pos(1)
+
+-- Views and policies bind the types of a function's column definitions.
+
+CREATE SCHEMA shadow
+
+CREATE DOMAIN level AS numeric(3, 1)
+
+CREATE DOMAIN shadow.level AS numeric(3, 0)
+
+CREATE VIEW levels AS SELECT l::text FROM json_to_record('{"l": 0.4}') q (l level)
+
+CREATE TABLE papers (id int, j json)
+
+INSERT INTO papers VALUES (1, '{"l": 0.4}'), (2, '{"l": 0}')
+
+CREATE ROLE visitor
+
+GRANT SELECT ON papers, levels TO visitor
+
+GRANT USAGE ON SCHEMA shadow TO visitor
+
+ALTER TABLE papers ENABLE ROW LEVEL SECURITY
+
+CREATE POLICY lowest ON papers USING ((SELECT l FROM json_to_record(j) q (l level)) = 0)
+
+SET search_path = shadow, public
+
+SET ROLE visitor
+
+SELECT id, l FROM papers, levels
+
+RESET ROLE
+
+DROP DOMAIN public.level
+
+ALTER DOMAIN public.level RENAME TO grade
+
+SELECT l FROM levels

@@ -88,13 +88,6 @@ impl Resolver<'_> {
 impl Visitor for Resolver<'_> {
     fn expr(&mut self, e: &mut ast::Expr) {
         match e {
-            ast::Expr::Cast { ty, .. } => {
-                let Some(reference) = self.view.reference(&ty.name) else { return };
-                match self.name(reference) {
-                    Some(name) => ty.name = name,
-                    None => self.is_complete = false,
-                }
-            }
             ast::Expr::Column(column) => {
                 let name = ObjectName { parts: column.parts.clone() };
                 let Some(reference) = self.view.reference(&name) else { return };
@@ -115,6 +108,14 @@ impl Visitor for Resolver<'_> {
                 }
             }
             _ => {}
+        }
+    }
+
+    fn type_name(&mut self, ty: &mut ast::TypeName) {
+        let Some(reference) = self.view.reference(&ty.name) else { return };
+        match self.name(reference) {
+            Some(name) => ty.name = name,
+            None => self.is_complete = false,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::{
     DataStatement, Distinct, Expr, FrameBound, FunctionArgs, FunctionCall, JoinConstraint, OrderBy,
-    Quantifier, Query, QueryBody, Select, SelectItem, Subscript, TableExpr, WindowClause,
+    Quantifier, Query, QueryBody, Select, SelectItem, Subscript, TableExpr, TypeName, WindowClause,
     WindowSpec,
 };
 
@@ -18,6 +18,8 @@ pub trait Visitor {
     fn query(&mut self, _: &mut Query) {}
     /// Visits a key of ORDER BY.
     fn sort_key(&mut self, _: &mut OrderBy) {}
+    /// Visits the type of a cast or of a function's column definition.
+    fn type_name(&mut self, _: &mut TypeName) {}
 }
 
 impl<F: FnMut(&mut Expr)> Visitor for F {
@@ -52,9 +54,12 @@ impl Expr {
             }
             Self::Unary { expr, .. }
             | Self::Is { expr, .. }
-            | Self::Cast { expr, .. }
             | Self::Collate { expr, .. }
             | Self::Field { expr, .. } => expr.visit(visitor),
+            Self::Cast { expr, ty, .. } => {
+                visitor.type_name(ty);
+                expr.visit(visitor);
+            }
             Self::Binary { left, right, .. }
             | Self::IsDistinctFrom { left, right, .. }
             | Self::AtTimeZone { expr: left, zone: right, .. } => {
@@ -171,7 +176,10 @@ impl TableExpr {
         match self {
             Self::Table(_) | Self::Show(_) => {}
             Self::Subquery { query, .. } => query.visit(visitor),
-            Self::Function(function) => function.call.visit(visitor),
+            Self::Function(function) => {
+                function.call.visit(visitor);
+                function.column_types.iter_mut().for_each(|(_, ty)| visitor.type_name(ty));
+            }
             Self::Join(join) => {
                 join.left.visit(visitor);
                 join.right.visit(visitor);

@@ -221,7 +221,6 @@ impl Visitor for Numberer {
     fn expr(&mut self, e: &mut ast::Expr) {
         match e {
             ast::Expr::Literal(_, pos) => *pos = self.next(),
-            ast::Expr::Cast { ty, .. } => ty.pos = self.next(),
             ast::Expr::Field { field, .. } => field.pos = self.next(),
             ast::Expr::Column(column) => {
                 let pos = self.next();
@@ -229,6 +228,10 @@ impl Visitor for Numberer {
             }
             _ => {}
         }
+    }
+
+    fn type_name(&mut self, ty: &mut ast::TypeName) {
+        ty.pos = self.next();
     }
 
     fn table(&mut self, item: &mut ast::TableExpr) {

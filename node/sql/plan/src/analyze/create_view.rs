@@ -383,17 +383,6 @@ impl<'a> Binder<'a> {
             table.alias = Some(ast::TableAlias { name, columns: Vec::new() });
         }
     }
-
-    fn type_name(&mut self, ty: &mut ast::TypeName) {
-        if let Some(oid) = self.bindings.types.get(&ty.pos) {
-            // The array type may have been written with its own name.
-            ty.array_depth = u8::from(oid & 1 == 1);
-            ty.name = self.refer(ReferenceKind::Type, (oid & !1).into(), Reference::default());
-        } else if ["int", "integer"].contains(&ty.name.last().as_str()) {
-            let name = if self.view.dialect().rules().has_four_byte_int { "int4" } else { "int8" };
-            ty.name = ObjectName::unqualified(Ident::synthetic(name));
-        }
-    }
 }
 
 fn cast(e: ast::Expr, (name, array_depth): (&str, u8), pos: ast::Pos) -> ast::Expr {
@@ -417,7 +406,6 @@ impl Visitor for Binder<'_> {
                     *e = bound;
                 }
             }
-            ast::Expr::Cast { ty, .. } => self.type_name(ty),
             ast::Expr::Column(column) => self.column(column),
             ast::Expr::Row(items, _) => {
                 for item in std::mem::take(items) {
@@ -431,6 +419,17 @@ impl Visitor for Binder<'_> {
                 }
             }
             _ => {}
+        }
+    }
+
+    fn type_name(&mut self, ty: &mut ast::TypeName) {
+        if let Some(oid) = self.bindings.types.get(&ty.pos) {
+            // The array type may have been written with its own name.
+            ty.array_depth = u8::from(oid & 1 == 1);
+            ty.name = self.refer(ReferenceKind::Type, (oid & !1).into(), Reference::default());
+        } else if ["int", "integer"].contains(&ty.name.last().as_str()) {
+            let name = if self.view.dialect().rules().has_four_byte_int { "int4" } else { "int8" };
+            ty.name = ObjectName::unqualified(Ident::synthetic(name));
         }
     }
 
