@@ -127,6 +127,7 @@ async fn while_a_node_is_replaced() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "takes minutes: cargo xtask soak operator"]
 async fn while_a_pool_shrinks() -> Result<()> {
     let mut declared = spec(&[("a", 5)]);
     declared["deletionPolicy"] = json!({"whenDecommissioned": "Delete"});

@@ -201,6 +201,7 @@ async fn keeps_large_transactions(size: usize) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes: cargo xtask soak nodes"]
 async fn keeps_large_transactions_on_one_node() -> Result<()> {
     keeps_large_transactions(1).await
 }

@@ -112,6 +112,7 @@ async fn sysbench() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "takes a minute: cargo xtask soak apps"]
 async fn jupyterhub() -> Result<()> {
     let site = python_packages("jupyterhub")?;
     let mut database = Database::start().await?;
