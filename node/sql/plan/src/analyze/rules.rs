@@ -17,8 +17,8 @@ use super::index::parse_stored;
 use super::mutability::is_mutable;
 use crate::optimize::plan_probe;
 use crate::physical::{
-    AlterationRules, ForeignKeyPlan, IndexWriter, KeyLookup, KeyProbe, Padding, Reference,
-    RegionSource, RowLock, TableRules, WriteRules,
+    AlterationRules, ColumnDefault, ForeignKeyPlan, IndexWriter, KeyLookup, KeyProbe, Padding,
+    Reference, RegionSource, RowLock, TableRules, WriteRules,
 };
 
 /// The kinds of change that a statement can make to a table's rows.
@@ -390,14 +390,8 @@ impl Analyzer<'_> {
         let rows = writes
             .then(|| self.key_probe(child, &key.columns, &referenced, Some(RowLock::WRITE)))
             .transpose()?;
-        let mut defaults = Vec::new();
-        if [on_delete, on_update].contains(&KeyAction::SetDefault) {
-            for column in
-                child.positions(&key.columns).into_iter().filter_map(|at| child.columns.get(at))
-            {
-                defaults.push(self.owner_default(child, column)?);
-            }
-        }
+        let sets_default = [on_delete, on_update].contains(&KeyAction::SetDefault);
+        let defaults = if sets_default { self.key_defaults(child, key)? } else { Vec::new() };
         Ok(Reference {
             key: self.foreign_key_plan(child, parent, key)?,
             on_delete,
@@ -405,6 +399,27 @@ impl Analyzer<'_> {
             rows,
             defaults,
         })
+    }
+
+    /// Plans the values of SET DEFAULT. They come from the table that declares the key, which for a
+    /// partition may be its partitioned table.
+    fn key_defaults(
+        &mut self,
+        child: &Arc<TableDesc>,
+        key: &ForeignKey,
+    ) -> Result<Vec<Option<ColumnDefault>>> {
+        let catalog = self.snapshot;
+        let is_inherited = catalog.inherited_from(child, key.oid).is_some();
+        let partitioned = catalog.partitioned_table_of(child).filter(|_| is_inherited);
+        self.uses.extend(partitioned.map(|it| TableUse { table: it.id, writes: false }));
+        let columns = child.positions(&key.columns).into_iter();
+        let defaults = columns.filter_map(|at| child.columns.get(at)).map(|own| {
+            let inherited =
+                partitioned.and_then(|it| Some((it, it.inheritable_column(&own.name)?.1)));
+            let (table, column) = inherited.unwrap_or((child, own));
+            self.owner_default(table, column)
+        });
+        defaults.collect()
     }
 
     /// Plans the search for rows by their values in `columns`, compared in the `referenced` types.
