@@ -12,7 +12,7 @@ use crdb_sql_plan::analyze::{display_name, find_domain, new_name, undefined_type
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::{self, LabelPlace, TypeAction, TypeStatement};
 use crdb_value::enums::{FIRST_ENUM_OID, key_between};
-use crdb_value::{Result, SqlError, SqlState};
+use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::SchemaChanger;
 use super::change::Change;
@@ -66,6 +66,18 @@ fn duplicate_label(label: &str) -> SqlError {
 fn is_taken(catalog: &CatalogData, schema: u64, name: &str) -> bool {
     let table = catalog.relation_id(schema, name).and_then(|id| catalog.table_by_id(id));
     catalog.resolve_enum(schema, name).is_some() || table.is_some()
+}
+
+/// Fails in `postgresql15` for the name of a type that is also an alias, such as `string`. Without
+/// a schema, it would mean the built-in type here and the user's type in PostgreSQL.
+pub(super) fn check_not_alias(info: &SessionInfo, name: &str) -> Result<()> {
+    match SqlType::from_name(name).filter(|it| it.pg_name() != name) {
+        Some(ty) if info.env.dialect.rules().has_postgres_overloads => {
+            Err(SqlError::unsupported(format!("naming a type \"{name}\""))
+                .with_hint(format!("That is an alias of the type {ty}. Choose another name.")))
+        }
+        _ => Ok(()),
+    }
 }
 
 impl SchemaChanger {
@@ -145,6 +157,7 @@ impl SchemaChanger {
             edits.notices.push(format!("type \"{}\" already exists, skipping", name.name));
             return if if_not_exists { Ok(()) } else { Err(duplicate_type(&name.name)) };
         }
+        check_not_alias(info, &name.name)?;
         let owner = rights.role()?;
         let mut ty = EnumDesc {
             id: edits.change.take_enum_id(),
@@ -249,6 +262,7 @@ impl TableEdits<'_> {
                 self.follow_labels(info, &new)?;
             }
             TypeAction::Rename(name) => {
+                check_not_alias(info, &name.value)?;
                 new.name.clone_from(&name.value);
                 self.move_enum(&new)?;
             }

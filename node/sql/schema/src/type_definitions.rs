@@ -12,6 +12,7 @@ use crdb_sqlfront::ast::{self, AttributeAction, DomainAction, Ident};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::enum_uses::expressions;
+use super::enums::check_not_alias;
 use super::table_edits::TableEdits;
 
 fn wrong_kind_error(ty: &EnumDesc, kind: &str) -> SqlError {
@@ -146,6 +147,7 @@ impl TableEdits<'_> {
                 domain.checks.get_mut(at).into_iter().for_each(|it| it.is_not_valid = false);
             }
             DomainAction::Rename(name) => {
+                check_not_alias(info, &name.value)?;
                 new.name.clone_from(&name.value);
                 self.move_enum(&new)?;
             }
