@@ -404,6 +404,90 @@ SELECT j FROM json_populate_record(NULL::json_pair, '{"unused":["\u0000"]}');
 
 SELECT * FROM json_to_record('{"a":"x"}') AS x (a text COLLATE "C");
 
+-- A hidden column does not capture the name of a visible one.
+
+CREATE TABLE own_rowid (rowid int);
+
+CREATE TABLE keyless (v int);
+
+INSERT INTO own_rowid VALUES (1), (2);
+
+INSERT INTO keyless VALUES (1), (1);
+
+SELECT (SELECT rowid FROM keyless LIMIT 1) FROM own_rowid ORDER BY 1;
+
+SELECT (SELECT (SELECT max(a.v + rowid) FROM keyless a, keyless b) FROM keyless LIMIT 1) AS n FROM own_rowid ORDER BY 1;
+
+SELECT DISTINCT rowid FROM keyless, own_rowid ORDER BY 1;
+
+SELECT v + 1 AS rowid, count(*) FROM keyless GROUP BY rowid;
+
+CREATE VIEW other_rowids AS SELECT rowid AS n FROM own_rowid WHERE EXISTS (SELECT FROM keyless WHERE v <> rowid);
+
+CREATE ROLE rowid_reader;
+
+GRANT SELECT ON own_rowid, keyless TO rowid_reader;
+
+ALTER TABLE own_rowid ENABLE ROW LEVEL SECURITY;
+
+CREATE POLICY other ON own_rowid USING (EXISTS (SELECT FROM keyless WHERE v <> rowid));
+
+ALTER TABLE own_rowid RENAME rowid TO renamed;
+
+TABLE other_rowids;
+
+SET ROLE rowid_reader;
+
+TABLE own_rowid;
+
+RESET ROLE;
+
+ALTER TABLE own_rowid RENAME renamed TO rowid;
+
+DELETE FROM own_rowid WHERE EXISTS (SELECT FROM keyless WHERE v <> rowid);
+
+TABLE own_rowid;
+
+-- SET DEFAULT takes the default of the table that declares the foreign key.
+
+CREATE TABLE targets (id int PRIMARY KEY);
+
+INSERT INTO targets VALUES (0), (1), (2), (3);
+
+CREATE TABLE sources (r int DEFAULT 0 REFERENCES targets ON DELETE SET DEFAULT ON UPDATE SET DEFAULT, own int DEFAULT 0, k int) PARTITION BY LIST (k);
+
+CREATE TABLE sources_1 PARTITION OF sources (r DEFAULT 2, own DEFAULT 2) FOR VALUES IN (1);
+
+ALTER TABLE sources_1 ADD FOREIGN KEY (own) REFERENCES targets ON DELETE SET DEFAULT;
+
+CREATE TABLE sources_2 (k int, own int, r int);
+
+ALTER TABLE sources ATTACH PARTITION sources_2 FOR VALUES IN (2);
+
+INSERT INTO sources VALUES (1, 1, 1), (1, 1, 2), (3, 0, 1), (3, 0, 2);
+
+DELETE FROM targets WHERE id = 1;
+
+ALTER TABLE ONLY sources ALTER r SET DEFAULT 4;
+
+UPDATE targets SET id = 4 WHERE id = 3;
+
+SELECT * FROM sources ORDER BY k, r;
+
+-- PostgreSQL accepts these names. Here they are aliases of built-in types, which would win.
+
+CREATE DOMAIN string AS varchar(3);
+
+CREATE TYPE blob AS (a int);
+
+CREATE TYPE int64 AS ENUM ('a');
+
+CREATE DOMAIN byte_count AS bigint;
+
+ALTER DOMAIN byte_count RENAME TO bytes;
+
+ALTER TYPE byte_count RENAME TO double;
+
 -- The released dialects keep their results.
 
 SET dialect = postgresql;
@@ -413,3 +497,5 @@ SELECT timestamp '294247-01-09', length(1e131072::text), 1e-16384 = 0 AS underfl
 SELECT timestamp '294260-01-01';
 
 SELECT age(timestamp 'infinity', timestamp '2020-01-01');
+
+SELECT (SELECT rowid FROM keyless LIMIT 1) = rowid AS is_outer FROM own_rowid;

@@ -436,6 +436,17 @@ impl<'a> Analyzer<'a> {
         self.resolve_column_with(scope, reference, None)
     }
 
+    /// Whether the dialect follows PostgreSQL, and that would find a column for an unqualified name
+    /// in `scope` or in an outer query. A hidden column must not capture such a name.
+    fn names_visible_column(&self, scope: &Scope, reference: &ast::ColumnRef) -> bool {
+        let name = &reference.column().value;
+        let scopes = self.outer_queries.iter().map(|it| &it.scope).chain([scope]);
+        let mut columns = scopes.flat_map(|it| &it.columns);
+        self.has_postgres_overloads()
+            && reference.qualifier().is_empty()
+            && columns.any(|it| it.name == *name && !it.merged && it.is_in_postgres())
+    }
+
     /// Like [`Self::resolve_column`]. Of the columns with that name, only one with `id` counts.
     fn resolve_column_with(
         &mut self,
@@ -443,8 +454,12 @@ impl<'a> Analyzer<'a> {
         reference: &ast::ColumnRef,
         id: Option<ColumnId>,
     ) -> Result<Typed> {
+        let skips_hidden = id.is_none() && self.names_visible_column(scope, reference);
         let find_column = |scope: &Scope, reference| match id {
             Some(id) => Ok(scope.column(id).map(|(at, _)| at)),
+            None if skips_hidden => {
+                scope::find_column_among(scope, reference, ScopeColumn::is_in_postgres)
+            }
             None => find_column(scope, reference),
         };
         self.bind(|it| it.names.extend([reference.column().value.clone()]));

@@ -59,6 +59,11 @@ impl ScopeColumn {
         }
     }
 
+    /// Whether PostgreSQL would have the column too. Of the hidden ones, it has only `tableoid`.
+    pub(super) fn is_in_postgres(&self) -> bool {
+        !self.hidden || self.merged || self.name == "tableoid"
+    }
+
     /// Returns a reference to the column.
     pub(super) fn value(&self) -> Typed {
         Typed { expr: Raw::Column(self.id), spec: self.spec, collation: self.collation }
@@ -139,13 +144,22 @@ pub(super) enum Cte {
 }
 
 pub(super) fn find_column(scope: &Scope, reference: &ast::ColumnRef) -> Result<Option<usize>> {
+    find_column_among(scope, reference, |_| true)
+}
+
+/// Like [`find_column`], among the columns that `counts` accepts.
+pub(super) fn find_column_among(
+    scope: &Scope,
+    reference: &ast::ColumnRef,
+    counts: impl Fn(&ScopeColumn) -> bool,
+) -> Result<Option<usize>> {
     let name = reference.column();
     let mut found = None;
     for (at, column) in scope.columns.iter().enumerate() {
         if column.name != name.value || !qualifier_matches(column, reference.qualifier()) {
             continue;
         }
-        if column.merged && reference.qualifier().is_empty() {
+        if column.merged && reference.qualifier().is_empty() || !counts(column) {
             continue;
         }
         if found.is_some() {

@@ -256,6 +256,13 @@ impl Analyzer<'_> {
                         self.gate("an output name in GROUP BY that an outer query also has")?;
                         None
                     }
+                    Ok(typed)
+                        if self.has_postgres_overloads()
+                            && is_hidden(scope, &typed)
+                            && output_position(e, &columns)?.is_some() =>
+                    {
+                        None
+                    }
                     Ok(typed) => Some(typed),
                     // An output column may have the name of a missing system column.
                     Err(error)
@@ -369,6 +376,12 @@ fn is_shadowed(found: &Typed, at: Option<usize>, items: &[OutputItem]) -> bool {
     matches!(found.expr, Raw::Outer { .. })
         && output
             .is_some_and(|e| !has_aggregate(e) && e.any(&mut |it| matches!(it, Raw::Column(_))))
+}
+
+/// Whether a name has resolved to a hidden column of `scope` that PostgreSQL would not have.
+fn is_hidden(scope: &Scope, found: &Typed) -> bool {
+    let Raw::Column(id) = found.expr else { return false };
+    scope.column(id).is_some_and(|(_, it)| !it.is_in_postgres())
 }
 
 /// Fails if an ORDER BY name matches output columns that differ from the `chosen` one.
