@@ -142,7 +142,14 @@ impl Revision {
             })
     }
 
-    fn is_in(&self, scope: &BackupScope) -> bool {
+    /// Returns the partitioned table of a partition that is not being dropped.
+    fn partitioned_table(&self) -> Option<u64> {
+        let Descriptor::Table(table) = &self.descriptor else { return None };
+        table.partition_of().filter(|_| table.state != DescState::Dropping).map(|it| it.table)
+    }
+
+    /// Whether a backup of `scope` holds it. That includes `partitions` and their sequences.
+    fn is_in(&self, scope: &BackupScope, partitions: &BTreeSet<u64>) -> bool {
         match (scope, &self.descriptor) {
             (BackupScope::Cluster, _) => true,
             (BackupScope::Databases(ids), _) => {
@@ -154,10 +161,10 @@ impl Revision {
                 Descriptor::Sequence(sequence),
             ) => {
                 let mut own = sequence.owner.map(|it| it.table).into_iter().chain([self.id]);
-                own.any(|id| ids.binary_search(&id).is_ok())
+                own.any(|id| ids.binary_search(&id).is_ok() || partitions.contains(&id))
             }
             (BackupScope::Tables(ids) | BackupScope::Wildcards(ids, _), _) => {
-                ids.binary_search(&self.id).is_ok()
+                ids.binary_search(&self.id).is_ok() || partitions.contains(&self.id)
             }
         }
     }
@@ -193,7 +200,8 @@ impl Contents {
         let temporary: BTreeSet<u64> = temporary.map(|it| it.id).collect();
         revisions.retain(|it| it.parents().is_none_or(|(_, schema)| !temporary.contains(&schema)));
 
-        let chosen = || revisions.iter().filter(|it| it.is_in(scope));
+        let partitions = partitions_in(scope, &revisions);
+        let chosen = || revisions.iter().filter(|it| it.is_in(scope, &partitions));
         let databases: BTreeSet<u64> = chosen().filter_map(|it| Some(it.parents()?.0)).collect();
         let described = revisions.iter().filter(|it| match it.parents() {
             Some((database, _)) => databases.contains(&database),
@@ -215,10 +223,19 @@ impl Contents {
             spans: chosen().filter_map(Revision::span).collect(),
             sequence_spans: sequences().filter_map(Revision::span).collect(),
             counters: counters.collect(),
-            scope: named_scope(scope, &revisions)?,
+            scope: named_scope(scope, &revisions, partitions)?,
             next_id,
         })
     }
+}
+
+/// Lists the tables that were at some time a partition of a table in `scope`, in any schema. A
+/// restore of that time needs them, even if they have since been dropped or detached.
+fn partitions_in(scope: &BackupScope, revisions: &[Revision]) -> BTreeSet<u64> {
+    let tables = revisions.iter().filter(|it| it.is_in(scope, &BTreeSet::new()));
+    let tables: BTreeSet<u64> = tables.map(|it| it.id).collect();
+    let is_held = |it: &&Revision| it.partitioned_table().is_some_and(|id| tables.contains(&id));
+    revisions.iter().filter(is_held).map(|it| it.id).collect()
 }
 
 /// Removes the parts of records that a restore of this scope does not use.
@@ -256,7 +273,14 @@ fn revisions(system: &[KeyVersion]) -> Result<Vec<Revision>> {
 }
 
 /// Adds the names to a scope. Fails unless all its objects exist at the end time.
-fn named_scope(scope: &BackupScope, revisions: &[Revision]) -> Result<Scope> {
+///
+/// Only a scope with wildcards gains `partitions`. The next backup of any other must have the same
+/// targets, so only the spans record its former partitions.
+fn named_scope(
+    scope: &BackupScope,
+    revisions: &[Revision],
+    partitions: BTreeSet<u64>,
+) -> Result<Scope> {
     // A relation that matched a wildcard and was dropped has the name of its newest revision.
     let last = revisions.iter().rev().filter(|it| it.is_last || scope.patterns().is_some());
     let last: BTreeMap<u64, &Descriptor> = last.map(|it| (it.id, &it.descriptor)).collect();
@@ -293,7 +317,8 @@ fn named_scope(scope: &BackupScope, revisions: &[Revision]) -> Result<Scope> {
         BackupScope::Tables(ids) => Scope::Tables(targets(ids, &relation)?),
         BackupScope::Wildcards(_, patterns) => {
             let matching = revisions.iter().filter(|it| it.matches(patterns)).map(|it| it.id);
-            let ids: BTreeSet<u64> = matching.chain(patterns.tables.iter().copied()).collect();
+            let ids: BTreeSet<u64> =
+                matching.chain(patterns.tables.iter().copied()).chain(partitions).collect();
             let name = |id| Some(relation(id).unwrap_or_else(|| format!("[{id}]")));
             Scope::Tables(targets(&Vec::from_iter(ids), &name)?)
         }

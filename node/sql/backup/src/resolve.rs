@@ -51,9 +51,13 @@ fn is_meant_to_hold(
         has(&catalog) || has(live)
     };
     let held_ids: BTreeSet<u64> = held.iter().map(|it| it.id).collect();
+    let holds = |id: u64| {
+        let partition = catalog.table_by_id(id).and_then(|it| it.partition_of());
+        held_ids.contains(&id) || partition.is_some_and(|it| held_ids.contains(&it.table))
+    };
     let is_held = |id: &u64| {
         let owner = catalog.sequence_by_id(*id).and_then(|it| it.owner);
-        held_ids.contains(id) || owner.is_some_and(|it| held_ids.contains(&it.table))
+        holds(*id) || owner.is_some_and(|it| holds(it.table))
     };
     let public = PUBLIC.to_owned();
     let has = |qualifiers: &[String], table: Option<&String>| {

@@ -1,4 +1,4 @@
-//! The option `new_table_name`: the names of a restored table, its indexes and its sequences.
+//! The option `new_table_name`: the names of a restored table and of its parts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,8 +31,8 @@ fn index_names(table: &TableDesc) -> impl Iterator<Item = &String> {
     table.elements.indexes.iter().map(|it| &it.name).chain([&table.primary.name])
 }
 
-/// Renames the only table among `objects`, which have their new ids. Its indexes and sequences get
-/// names that nothing in its database has.
+/// Renames the only table among `objects` that is not a partition. The objects have their new ids.
+/// Its partitions, indexes and sequences get names that nothing in its database has.
 pub(super) fn rename_restored(
     target: &CatalogData,
     objects: Vec<&mut Descriptor>,
@@ -47,10 +47,13 @@ pub(super) fn rename_restored(
     let tables = database.into_iter().flat_map(|it| target.tables(it));
     taken.extend(tables.flat_map(|it| index_names(it)).cloned());
 
-    let (mut table, mut sequences) = (None, Vec::new());
+    let (mut table, mut partitions, mut sequences) = (None, Vec::new(), Vec::new());
     for object in objects {
         match object {
-            Descriptor::Table(it) if !it.is_view() => table = Some(Arc::make_mut(it)),
+            Descriptor::Table(it) if !it.is_view() => match it.partition_of() {
+                Some(_) => partitions.push(Arc::make_mut(it)),
+                None => table = Some(Arc::make_mut(it)),
+            },
             Descriptor::Sequence(it) => sequences.push(Arc::make_mut(it)),
             _ => {}
         }
@@ -63,17 +66,29 @@ pub(super) fn rename_restored(
     for sequence in sequences {
         let new = take_free_name(&mut taken, (&old, name), &sequence.name);
         rename_in_defaults(table, sequence, &new);
+        for partition in &mut partitions {
+            rename_in_defaults(partition, sequence, &new);
+        }
         sequence.name = new;
     }
+    rename_with_indexes(&mut taken, table, name);
+    for partition in partitions {
+        let new = take_free_name(&mut taken, (&old, name), &partition.name);
+        rename_with_indexes(&mut taken, partition, &new);
+    }
+    Ok(())
+}
+
+fn rename_with_indexes(taken: &mut BTreeSet<String>, table: &mut TableDesc, name: &str) {
+    let old = table.name.clone();
     // An index that backs the primary key shares its name.
     let mut renamed = BTreeMap::new();
     let indexes = table.elements.indexes.iter_mut().map(|it| &mut it.name);
     for index in indexes.chain([&mut table.primary.name]) {
         let new = renamed.entry(index.clone());
-        index.clone_from(new.or_insert_with_key(|it| take_free_name(&mut taken, (&old, name), it)));
+        index.clone_from(new.or_insert_with_key(|it| take_free_name(taken, (&old, name), it)));
     }
     rename_table(table, name);
-    Ok(())
 }
 
 #[cfg(test)]

@@ -77,6 +77,10 @@ fn available(source: &CatalogData, backup: &Manifest) -> Objects {
         (Scope::Cluster, _) | (Scope::Tables(_), Descriptor::Enum(_)) => true,
         (Scope::Databases(all), it) => database_of(it).is_some_and(|id| is_target(all, id)),
         (Scope::Tables(_), Descriptor::Sequence(_)) => covered.overlaps(&layout::table_span(*id)),
+        // A partition that was dropped or detached before the backup's end may be no target.
+        (Scope::Tables(all), Descriptor::Table(it)) if it.partition_of().is_some() => {
+            is_target(all, *id) || covered.overlaps(&layout::table_span(*id))
+        }
         (Scope::Tables(all), _) => is_target(all, *id),
     });
     objects

@@ -413,6 +413,82 @@ fn a_partitioned_table_is_restored_with_its_partitions() {
 }
 
 #[test]
+fn a_wildcard_holds_the_partitions_in_other_schemas() {
+    let script = "CREATE SCHEMA parts; CREATE TABLE p (k INT) PARTITION BY LIST (k); \
+        CREATE TABLE parts.one PARTITION OF p FOR VALUES IN (1); INSERT INTO p VALUES (1); \
+        BACKUP TABLE public.* INTO 'memory://schemas'";
+    let cluster = cluster_with(crdb_testkit::seed(), script);
+    let restored = |target: &str| {
+        sql(&cluster, "DROP TABLE p");
+        sql(&cluster, &format!("RESTORE TABLE {target} FROM LATEST IN 'memory://schemas'"));
+        sql(&cluster, "SELECT tableoid::regclass, k FROM p ORDER BY k")
+    };
+    assert_eq!(restored("public.*"), ["parts.one 1"]);
+    sql(&cluster, "CREATE TABLE parts.two PARTITION OF p DEFAULT; INSERT INTO p VALUES (2)");
+    sql(&cluster, "BACKUP TABLE public.* INTO LATEST IN 'memory://schemas'");
+    for target in ["p", "public.*", "defaultdb.*"] {
+        assert_eq!(restored(target), ["parts.one 1", "parts.two 2"], "{target}");
+    }
+}
+
+#[test]
+fn revision_history_holds_the_partitions_that_a_table_has_lost() {
+    let set_up = "CREATE SCHEMA parts; CREATE TABLE p (k INT NOT NULL) PARTITION BY LIST (k); \
+        CREATE TABLE one PARTITION OF p FOR VALUES IN (1); INSERT INTO p VALUES (1)";
+    let gain = "CREATE TABLE parts.two PARTITION OF p FOR VALUES IN (2); INSERT INTO p VALUES (2); \
+        CREATE TABLE parts.three (k SERIAL); INSERT INTO parts.three VALUES (3); \
+        ALTER TABLE p ATTACH PARTITION parts.three DEFAULT";
+    let lose = "DROP TABLE parts.two; ALTER TABLE p DETACH PARTITION parts.three";
+    for (target, is_full) in [("p", false), ("p", true), ("public.*", false), ("public.*", true)] {
+        let (cluster, name) = (cluster_with(crdb_testkit::seed(), set_up), destination());
+        let back_up = |chain: &str| {
+            let into = format!("INTO {chain} 'memory://{name}' WITH revision_history");
+            sql(&cluster, &format!("BACKUP TABLE {target} {into}"));
+        };
+        if !is_full {
+            back_up("");
+        }
+        sql(&cluster, gain);
+        let as_of = Some(cluster.local.clock().now());
+        sql(&cluster, lose);
+        back_up(if is_full { "" } else { "LATEST IN" });
+        // The former partitions do not keep the chain from being continued.
+        back_up("LATEST IN");
+        sql(&cluster, "DROP TABLE p, parts.three");
+        restore(&cluster, RestoreSpec { as_of, ..spec(&name, tables("p")) });
+        assert_eq!(sql(&cluster, "SELECT k FROM p ORDER BY k"), ["1", "2", "3"], "{target}");
+        sql(&cluster, "DROP TABLE p");
+        restore(&cluster, RestoreSpec { as_of, ..spec(&name, tables("parts.two")) });
+        assert_eq!(sql(&cluster, "TABLE parts.two"), ["2"], "{target}");
+        restore(&cluster, spec(&name, tables("p")));
+        assert_eq!(sql(&cluster, "TABLE p"), ["1"], "{target}");
+    }
+}
+
+#[test]
+fn a_partitioned_table_takes_the_new_name_and_its_partitions_follow() {
+    let script = "CREATE SCHEMA parts; \
+        CREATE TABLE p (k INT PRIMARY KEY, n SERIAL, UNIQUE (n, k)) PARTITION BY LIST (k); \
+        CREATE TABLE p_one PARTITION OF p FOR VALUES IN (1, 3); \
+        CREATE TABLE parts.rest PARTITION OF p DEFAULT; INSERT INTO p VALUES (1), (2); \
+        BACKUP TABLE p INTO 'memory://renamed'";
+    let cluster = cluster_with(crdb_testkit::seed(), script);
+    let restore = "RESTORE TABLE p FROM LATEST IN 'memory://renamed' WITH new_table_name = 'q'";
+    sql(&cluster, restore);
+    sql(&cluster, "DROP TABLE p");
+    sql(
+        &cluster,
+        "INSERT INTO q_one VALUES (3); INSERT INTO q VALUES (1), (4) ON CONFLICT (k) DO NOTHING",
+    );
+    assert_eq!(
+        sql(&cluster, "SELECT tableoid::regclass, k FROM q ORDER BY k"),
+        ["q_one 1", "parts.q_rest 2", "q_one 3", "parts.q_rest 4"]
+    );
+    let indexes = "SELECT indexname FROM pg_indexes WHERE tablename = 'q_one' ORDER BY 1";
+    assert_eq!(sql(&cluster, indexes), ["q_one_n_k_key", "q_one_pkey"]);
+}
+
+#[test]
 fn a_table_brings_the_types_that_its_domains_and_composite_types_consist_of() {
     let script = "CREATE DATABASE d; SET database = d; CREATE TYPE mood AS ENUM ('sad', 'ok');\
         CREATE DOMAIN pos AS INT CHECK (VALUE > 0); CREATE DOMAIN one AS pos DEFAULT 1;\
