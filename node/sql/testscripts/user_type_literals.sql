@@ -47,3 +47,65 @@ SET datestyle = 'ISO, MDY'
 INSERT INTO log (k) VALUES (1) RETURNING m
 
 TABLE fixed
+
+-- A schema before pg_catalog hides built-in types, except those that the grammar names.
+CREATE SCHEMA early
+
+CREATE DOMAIN early.uuid AS pg_catalog.text CHECK (VALUE <> 'bad')
+
+CREATE DOMAIN early.int8 AS pg_catalog.text
+
+CREATE TYPE early.inet AS ENUM ('near')
+
+CREATE TABLE early.date (d pg_catalog.date)
+
+CREATE TABLE early.older (t text, u uuid GENERATED ALWAYS AS (t::uuid) STORED, i inet DEFAULT '::1'::inet)
+
+CREATE VIEW early.addresses AS SELECT '::1'::inet AS i
+
+SET search_path = early, pg_catalog
+
+SELECT 'x'::uuid AS a, uuid 'y' AS b, '01'::int8 AS c, '01'::bigint AS d, '01'::pg_catalog.int8 AS e, 'near'::inet AS f
+
+SELECT 'bad'::uuid
+
+SELECT 'x'::pg_catalog.uuid
+
+SELECT NULL::date
+
+SELECT 'uuid'::regtype = 'early.uuid'::regtype AS a, 'bigint'::regtype::oid AS b, 'pg_catalog.uuid'::regtype::oid AS c, 'uuid[]'::regtype = 'early.uuid[]'::regtype AS d
+
+CREATE TABLE newer (u uuid DEFAULT 'x'::uuid, n text GENERATED ALWAYS AS (('01'::int8)::text) STORED)
+
+CREATE VIEW hiding AS SELECT '01'::int8 AS own, '01'::bigint AS built_in
+
+INSERT INTO older (t) VALUES ('A0EEBC999C0B4EF8BB6D6BB9BD380A11') RETURNING u, i
+
+SET search_path = early
+
+INSERT INTO newer DEFAULT VALUES RETURNING u, n
+
+SELECT * FROM hiding
+
+SELECT '01'::int8 AS a, '::1'::inet AS b
+
+RESET search_path
+
+-- In the other dialects the enum hides `inet`, but not in what is stored.
+SET dialect = cockroachdb
+
+SET search_path = early
+
+INSERT INTO older (t) VALUES (NULL) RETURNING i, 'near'::inet AS own
+
+TABLE addresses
+
+CREATE TABLE labels (k int, t text DEFAULT ('near'::inet)::text CHECK (t::inet = 'near'))
+
+ALTER TABLE labels ADD COLUMN u text DEFAULT 'near', ADD COLUMN v text DEFAULT ('near'::inet)::text
+
+ALTER TABLE labels ALTER COLUMN u DROP DEFAULT
+
+ALTER TABLE labels ALTER COLUMN u TYPE inet USING u::inet
+
+INSERT INTO labels (k, u) VALUES (1, 'near') RETURNING t, u, v

@@ -124,6 +124,12 @@ impl SearchPath {
         self.schemas.iter().filter_map(|it| it.stored())
     }
 
+    /// Lists the ids of the stored schemas that are searched before `pg_catalog`.
+    pub fn before_catalog(&self) -> impl Iterator<Item = u64> {
+        let early = self.schemas.iter().take_while(|it| **it != SchemaRef::BuiltIn(PG_CATALOG));
+        early.filter_map(|it| it.stored())
+    }
+
     /// Finds a schema of a database by name, whether or not it is in the path.
     pub fn schema(&self, catalog: &CatalogData, database: &str, name: &str) -> Option<SchemaRef> {
         if let Some(built_in) = BUILT_IN_SCHEMAS.into_iter().find(|it| *it == name) {

@@ -192,6 +192,11 @@ impl SearchPath {
         schemas.into_iter().find_map(|schema| catalog.user_type(schema.stored()?, name))
     }
 
+    /// Finds the user's type that hides a built-in one of this name.
+    pub fn type_before_catalog(&self, catalog: &CatalogData, name: &str) -> Option<SqlType> {
+        self.before_catalog().find_map(|schema| catalog.user_type(schema, name))
+    }
+
     /// Whether the name of an enum leads to it without a schema.
     pub fn finds_type(&self, catalog: &CatalogData, ty: &EnumDesc) -> bool {
         SqlType::from_name(&ty.name).is_none()

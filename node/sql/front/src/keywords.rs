@@ -87,6 +87,13 @@ pub const RESERVED: [&str; 77] = [
 /// The fields that can restrict the type INTERVAL.
 pub(crate) const INTERVAL_FIELDS: [&str; 6] = ["year", "month", "day", "hour", "minute", "second"];
 
+/// The first words of the type names that belong to the grammar, so that no schema can hide them.
+pub const TYPE_KEYWORDS: [&str; 24] = [
+    "bigint", "bit", "blob", "boolean", "bytes", "char", "character", "dec", "decimal", "double",
+    "float", "int", "int64", "integer", "interval", "national", "nchar", "numeric", "real",
+    "smallint", "string", "time", "timestamp", "varchar",
+];
+
 /// The length of the longest reserved word.
 const LENGTH_MAX: usize = 17;
 

@@ -26,7 +26,7 @@ mod template;
 
 pub use error::{ParseError, ParseErrorKind};
 pub use fingerprint::fingerprint;
-pub use keywords::{RESERVED, is_keyword, is_reserved};
+pub use keywords::{RESERVED, TYPE_KEYWORDS, is_keyword, is_reserved};
 pub use limits::{MAX_DEPTH, MAX_TOKENS, NAME_BYTES_MAX};
 pub use parser::{Grammar, Parsed, parse, parse_expression, parse_in};
 pub use template::Template;

@@ -6,6 +6,7 @@ use crdb_settings::Dialect;
 use crdb_sql_catalog::{CatalogData, SchemaRef, SearchPath, split_relation_name};
 use crdb_sql_expr::Env;
 use crdb_sql_expr::func::procs;
+use crdb_sqlfront::TYPE_KEYWORDS;
 use crdb_value::names::quote_ident;
 use crdb_value::system_names::schema_oid;
 use crdb_value::{RelationNames, SqlType};
@@ -110,6 +111,15 @@ impl RelationNames for CatalogNames {
             .path
             .user_type(&self.catalog, &Vec::from_iter(parts.iter().map(String::as_str)))?;
         Some(if element.is_some() { ty.array_of()? } else { ty }.oid())
+    }
+
+    fn hiding_type_oid(&self, name: &str) -> Option<u32> {
+        let element = name.trim().trim_end_matches("[]");
+        let [only] = <[String; 1]>::try_from(split_relation_name(element)).ok()?;
+        let is_searched = self.dialect.rules().has_postgres_overloads
+            && !TYPE_KEYWORDS.iter().any(|it| it.eq_ignore_ascii_case(element));
+        self.path.type_before_catalog(&self.catalog, &only).filter(|_| is_searched)?;
+        self.type_oid(name)
     }
 
     fn type_name(&self, oid: u32) -> Option<String> {

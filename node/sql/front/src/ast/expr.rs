@@ -531,6 +531,9 @@ pub struct TypeName {
     pub modifiers: TypeModifiers,
     /// The number of `[]` suffixes.
     pub array_depth: u8,
+    /// Whether a user's type can hide a built-in one of this name. That holds in PostgreSQL's
+    /// grammar for a name that is neither a keyword nor qualified, and never in stored text.
+    pub is_searched: bool,
     /// The position of the type.
     pub pos: Pos,
 }

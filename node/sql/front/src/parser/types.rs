@@ -3,7 +3,7 @@
 use super::cursor::Cursor;
 use crate::ast::{Expr, Ident, ObjectName, Pos, TypeModifiers, TypeName};
 use crate::error::Result;
-use crate::keywords::INTERVAL_FIELDS;
+use crate::keywords::{INTERVAL_FIELDS, TYPE_KEYWORDS};
 use crate::lexer::Token;
 
 /// The units that, beside the fields of the type, can follow the string of an interval literal.
@@ -14,10 +14,14 @@ const LITERAL_UNITS: &str = "\
 impl Cursor<'_> {
     /// Parses a type.
     pub(super) fn type_name(&mut self) -> Result<TypeName> {
-        let mut ty = match self.keyword_type()? {
+        let is_searched = self.is_postgres()
+            && self.peek_nth(1) != Token::Period
+            && !self.lexeme(0).is_any(&TYPE_KEYWORDS);
+        let ty = match self.keyword_type()? {
             Some(ty) => ty,
             None => self.named_type()?,
         };
+        let mut ty = TypeName { is_searched, ..ty };
         // As in PostgreSQL, the bounds of an array are ignored.
         while self.eat_word("ARRAY") || self.at(Token::LBracket) {
             if self.eat(Token::LBracket) {
@@ -161,7 +165,7 @@ impl Cursor<'_> {
             only.value = canonical(&only.value).to_owned();
         }
         let modifiers = self.type_modifiers(name.last().as_str())?;
-        Ok(TypeName { name, modifiers, array_depth: 0, pos })
+        Ok(TypeName { name, modifiers, array_depth: 0, is_searched: false, pos })
     }
 
     /// Parses the optional `(n)` or `(precision, scale)` of the type `name`.
@@ -217,7 +221,7 @@ impl Cursor<'_> {
 
 pub(super) fn built_in(name: &str, modifiers: TypeModifiers, pos: Pos) -> TypeName {
     let name = ObjectName::unqualified(Ident { pos, ..Ident::synthetic(name) });
-    TypeName { name, modifiers, array_depth: 0, pos }
+    TypeName { name, modifiers, array_depth: 0, is_searched: false, pos }
 }
 
 fn fraction(digits: Option<u64>) -> TypeModifiers {

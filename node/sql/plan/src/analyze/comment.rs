@@ -12,7 +12,7 @@ use crdb_sqlfront::ast::CommentObject;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::context::AnalysisContext;
-use super::enums::{find_domain, undefined_type, user_type};
+use super::enums::{find_domain, undefined_type};
 use super::names::{NamedRelation, column_id, display_name, index_name, lookup_table};
 use super::objects::{resolve_database, resolve_schema};
 
@@ -56,8 +56,9 @@ fn type_part<'a>(
     let missing = |code, kind: &str, name: &ast::Ident, ty: &EnumDesc| {
         SqlError::new(code, format!("{kind} \"{}\" of type {} does not exist", name.value, ty.ty()))
     };
-    let is_composite = |name| {
-        user_type(info, catalog, name).is_some_and(SqlType::is_row)
+    let is_composite = |name: &ast::ObjectName| {
+        let parts = Vec::from_iter(name.parts.iter().map(ast::Ident::as_str));
+        info.env.path.user_type(catalog, &parts).is_some_and(SqlType::is_row)
             && lookup_table(info, catalog, name).is_err()
     };
     Ok(Some(match object {

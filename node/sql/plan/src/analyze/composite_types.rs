@@ -294,7 +294,7 @@ impl Analyzer<'_> {
             && self.home.is_none()
             && !self.is_new_definition
             && ty.array_depth == 0
-            && is_row_type(self.info, self.snapshot, &ty.name)
+            && is_row_type(self.info, self.snapshot, ty)
             && let Ok(NamedRelation::Table(table, _)) = lookup_table(self.info, self.snapshot, &ty.name)
         {
             let columns = table.columns().iter().filter(|it| it.is_public() && !it.hidden);

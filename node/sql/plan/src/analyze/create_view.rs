@@ -387,7 +387,8 @@ impl<'a> Binder<'a> {
 
 fn cast(e: ast::Expr, (name, array_depth): (&str, u8), pos: ast::Pos) -> ast::Expr {
     let name = ObjectName::unqualified(Ident::synthetic(name));
-    let ty = ast::TypeName { name, modifiers: ast::TypeModifiers::None, array_depth, pos };
+    let modifiers = ast::TypeModifiers::None;
+    let ty = ast::TypeName { name, modifiers, array_depth, is_searched: false, pos };
     ast::Expr::Cast { expr: Box::new(e), ty, pos }
 }
 

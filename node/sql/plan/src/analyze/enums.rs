@@ -22,7 +22,7 @@ use super::index::parse_stored;
 use super::names::{display_name, object_name};
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Place, table_scope};
-use super::types::{built_in_type, common_type, has_session_input, type_spec};
+use super::types::{built_in_type, common_type, has_session_input, is_catalog_type, type_spec};
 
 pub fn undefined_type(name: &ast::ObjectName) -> SqlError {
     let message = format!("type \"{}\" does not exist", display_name(name));
@@ -83,37 +83,57 @@ pub(super) fn column_type(
     database: u64,
     name: &ast::TypeName,
 ) -> Result<TypeSpec> {
-    if info.env.dialect.rules().has_postgres_overloads && is_row_type(info, catalog, &name.name) {
+    if info.env.dialect.rules().has_postgres_overloads && is_row_type(info, catalog, name) {
         return Err(row_type_error(name));
     }
-    let spec = type_spec(name, info.env.dialect, user_type(info, catalog, &name.name))?;
+    let spec = type_spec(name, info.env.dialect, user_type(info, catalog, name))?;
     check_type_database(catalog, database, spec.ty.oid())?;
     with_domain(catalog, spec)
 }
 
-/// Resolves the name of an enum or its array type in the session's search path.
+/// Resolves the name of a user's type or its array type in the session's search path.
 pub(super) fn user_type(
     info: AnalysisContext<'_>,
     catalog: &CatalogData,
-    name: &ast::ObjectName,
+    ty: &ast::TypeName,
 ) -> Option<SqlType> {
-    let parts: Vec<&str> = name.parts.iter().map(Ident::as_str).collect();
-    let is_built_in = matches!(name.parts.as_slice(), [only] if built_in_type(only).is_some());
-    // The types of 0.2 must not hide the enums of the same name that were created before.
-    let is_built_in = is_built_in
-        && !built_in_type(name.last())
-            .is_some_and(|it| it.is_new_in_0_2() && it.element() != SqlType::Json);
-    if is_built_in { None } else { info.env.path.user_type(catalog, &parts) }
+    searched_type(&info.env.path, catalog, ty, info.env.dialect.rules().has_postgres_overloads)
+}
+
+/// Like [`user_type`]. If `is_strict` is set, every built-in type hides those after `pg_catalog`.
+fn searched_type(
+    path: &SearchPath,
+    catalog: &CatalogData,
+    ty: &ast::TypeName,
+    is_strict: bool,
+) -> Option<SqlType> {
+    let name = ty.name.last();
+    let is_hidden = match is_strict {
+        true => is_catalog_type(&ty.name),
+        // The types of 0.2 must not hide the enums of the same name that were created before.
+        false => {
+            let hides = |it: SqlType| !it.is_new_in_0_2() || it.element() == SqlType::Json;
+            ty.name.parts.len() == 1 && built_in_type(name).is_some_and(hides)
+        }
+    };
+    match is_hidden {
+        true => path.type_before_catalog(catalog, name.as_str()).filter(|_| ty.is_searched),
+        false => path.user_type(catalog, &Vec::from_iter(ty.name.parts.iter().map(Ident::as_str))),
+    }
 }
 
 /// Whether PostgreSQL would take the name of a type for the row type of a table or view. It hides
-/// the types of later schemas in the search path, but no built-in one.
+/// the types of later schemas in the search path.
 pub(super) fn is_row_type(
     info: AnalysisContext<'_>,
     catalog: &CatalogData,
-    name: &ast::ObjectName,
+    ty: &ast::TypeName,
 ) -> bool {
-    if matches!(name.parts.as_slice(), [only] if built_in_type(only).is_some()) {
+    let name = &ty.name;
+    let has_early_table = || {
+        info.env.path.before_catalog().any(|it| catalog.table(it, name.last().as_str()).is_some())
+    };
+    if is_catalog_type(name) && !(ty.is_searched && has_early_table()) {
         return false;
     }
     let has_type = |schema, name: &str| catalog.user_type(schema, name).is_some();
@@ -149,8 +169,8 @@ pub(super) fn with_qualified_types(
     let (mut e, mut result) = (e.clone(), Ok(()));
     e.visit(&mut |part: &mut ast::Expr| {
         let ast::Expr::Cast { ty: cast, .. } = part else { return };
-        let found = stored_type(catalog, database, &cast.name)
-            .or_else(|| user_type(info, catalog, &cast.name));
+        let found =
+            stored_type(catalog, database, &cast.name).or_else(|| user_type(info, catalog, cast));
         if let Some((ty, desc)) = found.and_then(|ty| Some((ty, catalog.enum_of(ty)?))) {
             set_type_name(cast, ty, [catalog.schema_name(desc.schema), &desc.name]);
             result = result.clone().and(check_type_database(catalog, database, ty.oid()));
@@ -245,10 +265,13 @@ impl Analyzer<'_> {
     /// Resolves the type of a cast.
     pub(super) fn cast_type(&mut self, ty: &ast::TypeName) -> Result<TypeSpec> {
         let stored = self.home.and_then(|database| stored_type(self.snapshot, database, &ty.name));
-        let user = stored.or_else(|| user_type(self.info, self.snapshot, &ty.name));
+        // In stored text, a name without a schema is that of a built-in type.
+        let is_stored = self.home.is_some() && !self.is_new_definition;
+        let (path, is_strict) = (&self.info.env.path, is_stored || self.has_postgres_overloads());
+        let user = stored.or_else(|| searched_type(path, self.snapshot, ty, is_strict));
         if stored.is_none()
             && self.has_postgres_overloads()
-            && is_row_type(self.info, self.snapshot, &ty.name)
+            && is_row_type(self.info, self.snapshot, ty)
         {
             return Err(row_type_error(ty));
         }

@@ -25,6 +25,12 @@ pub(super) fn built_in_type(name: &ast::Ident) -> Option<SqlType> {
     }
 }
 
+/// Whether a name without a schema is that of a built-in type, even of an unimplemented one.
+pub(super) fn is_catalog_type(name: &ast::ObjectName) -> bool {
+    let [only] = name.parts.as_slice() else { return false };
+    built_in_type(only).is_some() || MISSING_TYPES.split(' ').any(|it| it == only.value)
+}
+
 /// Resolves a type name with its modifiers. `user` is the user's type of that name, if any.
 pub(super) fn type_spec(
     name: &ast::TypeName,

@@ -34,7 +34,7 @@ pub fn parameter_types(
 ) -> Result<Vec<Option<SqlType>>> {
     let known = |spec: TypeSpec| Some(spec.ty).filter(|ty| *ty != SqlType::Unknown);
     let spec = |name: &ast::TypeName| {
-        let spec = type_spec(name, info.env.dialect, user_type(info, catalog, &name.name))?;
+        let spec = type_spec(name, info.env.dialect, user_type(info, catalog, name))?;
         catalog.check_parameter_type(spec.ty.oid()).map(|()| spec)
     };
     names.iter().map(|name| spec(name).map(known)).collect()

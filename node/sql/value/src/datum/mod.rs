@@ -161,6 +161,10 @@ pub trait RelationNames: std::fmt::Debug + Send + Sync {
     fn type_oid(&self, _name: &str) -> Option<u32> {
         None
     }
+    /// Like [`Self::type_oid`], for a type that hides a built-in one in the search path.
+    fn hiding_type_oid(&self, _name: &str) -> Option<u32> {
+        None
+    }
     /// Returns the name of a user's type, quoted and qualified if necessary.
     fn type_name(&self, _oid: u32) -> Option<String> {
         None

@@ -230,8 +230,9 @@ fn parse_oid(ty: SqlType, text: &str, settings: &FormatSettings) -> Result<u32> 
             (names.and_then(|it| it.function_oid(name)), SqlState::UNDEFINED_FUNCTION, "function")
         }
         SqlType::Regtype => {
-            let built_in = type_oid(name, names);
-            (built_in.or_else(|| names?.type_oid(name)), SqlState::UNDEFINED_OBJECT, "type")
+            let early = names.and_then(|it| it.hiding_type_oid(name));
+            let early = early.or_else(|| type_oid(name, names));
+            (early.or_else(|| names?.type_oid(name)), SqlState::UNDEFINED_OBJECT, "type")
         }
         SqlType::Regprocedure => {
             (overload_oid(name, settings)?, SqlState::UNDEFINED_FUNCTION, "function")
