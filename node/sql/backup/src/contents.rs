@@ -47,6 +47,9 @@ pub(super) struct Contents {
     pub(super) counters: Vec<Counter>,
     /// The scope, with the names of the end time.
     pub(super) scope: Scope,
+    /// The spans of the objects that may join a partitioned table of the scope: all those in its
+    /// database. `None` if the scope has no such table.
+    pub(super) attachable_spans: Option<SpanSet>,
     /// The next free descriptor id at the end time.
     pub(super) next_id: u64,
 }
@@ -223,10 +226,26 @@ impl Contents {
             spans: chosen().filter_map(Revision::span).collect(),
             sequence_spans: sequences().filter_map(Revision::span).collect(),
             counters: counters.collect(),
+            attachable_spans: attachable_spans(chosen(), &revisions),
             scope: named_scope(scope, &revisions, partitions)?,
             next_id,
         })
     }
+}
+
+/// Returns [`Contents::attachable_spans`] for the `chosen` ones of all `revisions`.
+fn attachable_spans<'a>(
+    chosen: impl Iterator<Item = &'a Revision>,
+    revisions: &[Revision],
+) -> Option<SpanSet> {
+    let databases = chosen.filter_map(|it| match &it.descriptor {
+        Descriptor::Table(table) if table.is_partitioned_table() => Some(table.database),
+        _ => None,
+    });
+    let databases: BTreeSet<u64> = databases.collect();
+    let is_beside = |it: &&Revision| it.parents().is_some_and(|(id, _)| databases.contains(&id));
+    let spans = revisions.iter().filter(is_beside).filter_map(Revision::span);
+    (!databases.is_empty()).then(|| spans.collect())
 }
 
 /// Lists the tables that were at some time a partition of a table in `scope`, in any schema. A

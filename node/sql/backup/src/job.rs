@@ -170,8 +170,12 @@ impl Backups {
         };
         // A backup AS OF a time before a mistake also needs the tables created meanwhile.
         let later = Span::new(layout::table_prefix(contents.next_id), layout::KEY_MAX);
-        let grows = matches!(plan.scope, BackupScope::Databases(_) | BackupScope::Wildcards(..));
-        let spans: SpanSet = contents.spans.iter().cloned().chain(grows.then_some(later)).collect();
+        // The next backup needs the history of a new partition, or else only its present rows.
+        let attachable = contents.attachable_spans.as_ref().filter(|_| plan.revision_history);
+        let grows = attachable.is_some()
+            || matches!(plan.scope, BackupScope::Databases(_) | BackupScope::Wildcards(..));
+        let spans = contents.spans.iter().chain(attachable.into_iter().flat_map(SpanSet::iter));
+        let spans: SpanSet = spans.cloned().chain(grows.then_some(later)).collect();
         let expires_nanos = Some(self.node.clock.wall_nanos().saturating_add(nanos(keep.duration)));
         Some(Protection {
             expires_nanos,

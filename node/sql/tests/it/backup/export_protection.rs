@@ -3,11 +3,14 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use crdb_keys::{Span, Timestamp, layout};
+use crdb_proto::kv::{GcRequest, request};
 use crdb_sql::{BackupMode, BackupScope, BackupSpec, KeepProtected};
 
 use super::export_fixture::*;
-use crate::harness::{Cluster, block_on};
+use crate::backup_schedules::settle;
+use crate::harness::{Cluster, block_on, put};
 
 const OWNERS: &str = "SELECT owner_type, expires IS NULL FROM crdb_internal.protected_timestamps";
 
@@ -68,8 +71,64 @@ fn a_schedule_of_a_database_protects_its_later_tables() {
         &cluster,
         "CREATE SCHEDULE FOR BACKUP DATABASE defaultdb INTO 'memory://b' RECURRING '@hourly'",
     );
-    crate::backup_schedules::settle(&cluster, Duration::from_secs(3600));
+    settle(&cluster, Duration::from_secs(3600));
     sql(&cluster, "CREATE TABLE later ()");
     let later = layout::table_span(id_of(&cluster, "later"));
     assert_eq!(limit(&cluster, &later), limit(&cluster, &layout::descriptor_span()));
+}
+
+/// Collects the garbage of all tables as far as the protections allow it for the table `name`.
+fn collect_as_for(cluster: &Cluster, name: &str) {
+    // A command that removes nothing leaves the threshold as it is.
+    for _ in 0..2 {
+        put(&cluster.local, layout::table_prefix(0).into(), Bytes::new());
+    }
+    let threshold = limit(cluster, &layout::table_span(id_of(cluster, name)));
+    cluster.advance(Duration::from_secs(40));
+    block_on(cluster.heartbeat());
+    let Span { start, end } = layout::tables_span();
+    let gc = GcRequest { start, end, threshold: Some(threshold.into()), ..GcRequest::default() };
+    execute(cluster, None, request::Kind::Gc(gc));
+}
+
+#[test]
+fn a_schedule_of_a_partitioned_table_covers_its_later_partitions() {
+    let created = "CREATE TABLE two PARTITION OF p DEFAULT";
+    let attached = "ALTER TABLE p ATTACH PARTITION old DEFAULT";
+    for (has_history, gain, name) in [
+        (false, created, "two"),
+        (false, attached, "old"),
+        (true, created, "two"),
+        (true, attached, "old"),
+    ] {
+        let (cluster, uri) = (Cluster::new(2).upgraded(), format!("memory://{name}{has_history}"));
+        let options = if has_history { "WITH revision_history" } else { "" };
+        let set_up = format!(
+            "CREATE TABLE p (k INT) PARTITION BY LIST (k); CREATE TABLE old (k INT);
+            CREATE TABLE one PARTITION OF p FOR VALUES IN (1); INSERT INTO p VALUES (1);
+            CREATE SCHEDULE FOR BACKUP TABLE p INTO '{uri}' {options}
+                RECURRING '@hourly' FULL BACKUP '@yearly'"
+        );
+        sql(&cluster, &set_up);
+        settle(&cluster, Duration::from_secs(3600));
+        sql(&cluster, &format!("{gain}; INSERT INTO p VALUES (2), (3)"));
+        let before = Timestamp::new(cluster.local.clock().now().wall_nanos + 1_000_000, 0).utc();
+        cluster.advance(Duration::from_secs(1));
+        sql(&cluster, "DELETE FROM p WHERE k = 3");
+        collect_as_for(&cluster, name);
+        settle(&cluster, Duration::from_secs(3600));
+        let restored = |time: &str| {
+            sql(&cluster, "DROP TABLE p");
+            sql(&cluster, &format!("RESTORE TABLE p FROM LATEST IN '{uri}' {time}"));
+            sql(&cluster, "SELECT k FROM p ORDER BY k")
+        };
+        assert_eq!(restored(""), ["1", "2"], "{uri}");
+        if has_history {
+            assert_eq!(
+                restored(&format!("AS OF SYSTEM TIME '{before}'")),
+                ["1", "2", "3"],
+                "{uri}"
+            );
+        }
+    }
 }
