@@ -258,6 +258,42 @@ SELECT indisvalid FROM pg_index WHERE indrelid = 'p'::regclass
 
 INSERT INTO p (id, key) VALUES (900, 10) ON CONFLICT (id, key) DO NOTHING
 
+-- ONLY does not keep a key from being dropped with those of the partitions.
+
+CREATE TABLE dumped (k INT PRIMARY KEY, v TEXT REFERENCES kinds, CONSTRAINT pair UNIQUE (k, v), CONSTRAINT positive CHECK (k > 0)) PARTITION BY LIST (k)
+
+CREATE TABLE dumped1 PARTITION OF dumped DEFAULT
+
+INSERT INTO dumped VALUES (1)
+
+ALTER TABLE IF EXISTS ONLY dumped1 DROP CONSTRAINT IF EXISTS dumped1_pkey
+
+ALTER TABLE IF EXISTS ONLY dumped DROP CONSTRAINT IF EXISTS dumped_pkey
+
+ALTER TABLE IF EXISTS ONLY dumped DROP CONSTRAINT IF EXISTS pair
+
+ALTER TABLE IF EXISTS ONLY dumped DROP CONSTRAINT IF EXISTS dumped_v_fkey
+
+ALTER TABLE IF EXISTS ONLY dumped DROP CONSTRAINT IF EXISTS missing
+
+ALTER TABLE IF EXISTS ONLY dumped DROP CONSTRAINT IF EXISTS positive
+
+SELECT conrelid::regclass, conname FROM pg_constraint WHERE conrelid IN ('dumped'::regclass, 'dumped1'::regclass) ORDER BY 1, 2
+
+INSERT INTO dumped VALUES (1, 'none'), (1, 'none')
+
+-- Only a partition can have a CHECK with NO INHERIT.
+
+CREATE TABLE bad (a INT CHECK (a > 0) NO INHERIT) PARTITION BY LIST (a)
+
+ALTER TABLE dumped ADD CHECK (k < 9) NO INHERIT
+
+ALTER TABLE dumped ADD n INT CHECK (n < 9) NO INHERIT
+
+ALTER TABLE dumped1 ADD CHECK (k < 9) NO INHERIT
+
+DROP TABLE dumped
+
 -- Changes of partitions are transactional.
 
 BEGIN

@@ -153,9 +153,10 @@ pub fn check_partitioned_action(
                 | ColumnChange::DropNotNull
                 | ColumnChange::DropExpression { .. }
         ),
-        Action::RenameConstraint(name, _) | Action::ValidateConstraint(name) => {
-            has_check(table, name)
-        }
+        // The keys of the partitions go with that of their table, also with ONLY.
+        Action::DropConstraint { name, .. }
+        | Action::RenameConstraint(name, _)
+        | Action::ValidateConstraint(name) => has_check(table, name),
         Action::Storage(_) => false,
         _ => true,
     };

@@ -22,6 +22,8 @@ pub enum TableConstraint {
         name: Option<Ident>,
         /// The condition.
         expr: Expr,
+        /// Whether it has NO INHERIT.
+        no_inherit: bool,
         /// The position in the source text.
         pos: Pos,
     },

@@ -142,9 +142,9 @@ impl Display for TableConstraint {
                 }
                 index_body(f, index)
             }
-            TableConstraint::Check { name, expr, .. } => {
+            TableConstraint::Check { name, expr, no_inherit, .. } => {
                 constraint_name(f, name.as_ref())?;
-                write!(f, "CHECK ({expr})")
+                write!(f, "CHECK ({expr}){}", if *no_inherit { " NO INHERIT" } else { "" })
             }
             TableConstraint::ForeignKey(key) => {
                 constraint_name(f, key.name.as_ref())?;

@@ -136,7 +136,7 @@ fn check(cursor: &mut Cursor<'_>, name: Option<Ident>, pos: Pos) -> Result<Table
     cursor.expect(Token::LParen)?;
     let expr = cursor.expr()?;
     cursor.expect(Token::RParen)?;
-    Ok(TableConstraint::Check { name, expr, pos })
+    Ok(TableConstraint::Check { name, expr, no_inherit: false, pos })
 }
 
 /// Parses the rest of a foreign key after `REFERENCES`, up to its attributes.
@@ -217,6 +217,7 @@ fn referential_action(cursor: &mut Cursor<'_>) -> Result<ReferentialAction> {
 struct Attributes {
     timing: ConstraintTiming,
     not_valid: bool,
+    no_inherit: bool,
 }
 
 /// Parses `[NOT] DEFERRABLE`, `INITIALLY ...` and, if allowed, `NO INHERIT` and `NOT VALID`, in
@@ -228,6 +229,7 @@ fn parse_attributes(
 ) -> Result<Attributes> {
     let start = cursor.pos();
     let (mut deferrable, mut deferred, mut not_valid) = (None, None, false);
+    let mut no_inherit = false;
     loop {
         let pos = cursor.pos();
         let (property, value) = if cursor.eat_word("DEFERRABLE") {
@@ -240,7 +242,7 @@ fn parse_attributes(
             not_valid = true;
             continue;
         } else if is_check && cursor.eat_words(&["NO", "INHERIT"]) {
-            // There is no table inheritance, so this changes nothing.
+            no_inherit = true;
             continue;
         } else {
             break;
@@ -259,7 +261,7 @@ fn parse_attributes(
         (Some(true), _) => ConstraintTiming::InitiallyImmediate,
         _ => ConstraintTiming::NotDeferrable,
     };
-    Ok(Attributes { timing, not_valid })
+    Ok(Attributes { timing, not_valid, no_inherit })
 }
 
 /// Parses `[NOT] DEFERRABLE` and `INITIALLY ...`.
@@ -267,7 +269,7 @@ pub(super) fn timing(cursor: &mut Cursor<'_>) -> Result<ConstraintTiming> {
     Ok(parse_attributes(cursor, false, false)?.timing)
 }
 
-/// Parses the attributes of `constraint` and sets its timing. Returns whether it is `NOT VALID`.
+/// Parses the attributes of `constraint` and sets them. Returns whether it is `NOT VALID`.
 fn attributes(
     cursor: &mut Cursor<'_>,
     constraint: &mut TableConstraint,
@@ -275,7 +277,11 @@ fn attributes(
 ) -> Result<bool> {
     let start = cursor.pos();
     let is_check = matches!(constraint, TableConstraint::Check { .. });
-    let Attributes { timing, not_valid } = parse_attributes(cursor, is_check, is_table_constraint)?;
+    let Attributes { timing, not_valid, no_inherit } =
+        parse_attributes(cursor, is_check, is_table_constraint)?;
+    if let TableConstraint::Check { no_inherit: own, .. } = constraint {
+        *own = no_inherit;
+    }
     let kind = match constraint {
         _ if timing == ConstraintTiming::NotDeferrable => return Ok(not_valid),
         TableConstraint::ForeignKey(key) => {

@@ -54,6 +54,11 @@ pub fn add_constraint(
         // The primary key is analyzed with the columns.
         ast::TableConstraint::PrimaryKey { .. } => {}
         ast::TableConstraint::Index(def) => add_index(info, catalog, table, def, state)?,
+        ast::TableConstraint::Check { no_inherit: true, .. } if table.is_partitioned_table() => {
+            let message =
+                format!("cannot add NO INHERIT constraint to partitioned table \"{}\"", table.name);
+            return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
+        }
         ast::TableConstraint::Check { name, expr, .. } => {
             let row = (stored_scope(&Arc::new(table.clone())), TypeSpec::plain(SqlType::Bool));
             let expr = &with_fixed_times(info, catalog, row, expr)?;

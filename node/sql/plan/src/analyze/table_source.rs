@@ -185,7 +185,8 @@ impl<'a> Like<'a> {
         let checks = source.elements.checks.iter().filter(|it| it.validity() != Validity::Adding);
         for check in checks.filter(|_| self.clause.includes(LikeOption::Constraints)) {
             let (name, expr) = (Ident::synthetic(&check.name), parse_stored(&check.expression)?);
-            add(table, TableConstraint::Check { name: Some(name), expr, pos: Pos::UNKNOWN })?;
+            let (name, pos) = (Some(name), Pos::UNKNOWN);
+            add(table, TableConstraint::Check { name, expr, no_inherit: false, pos })?;
             comments.extend(self.comments(check.oid, &check.name, &elements));
         }
         if self.primary_key(&table.columns).is_some() {
