@@ -19,6 +19,25 @@ use super::scope::{Clause, Scope};
 use super::types::{check_ordered, common_type};
 use crate::physical::{AdvisoryMode, BlockingFn, LockWait, SizedPart, WindowFunction};
 
+/// Replaces a VARIADIC array that lists its items with those, and returns whether it could. So the
+/// call that pg_dump writes for an index equals that of a query.
+fn spread_listed(entry: &Builtin, operands: &mut Vec<Raw>, types: &mut Vec<SqlType>) -> bool {
+    let Some(Arg::T(ty)) = entry.args.last() else { return false };
+    let items: Vec<Raw> = match operands.last_mut() {
+        Some(Raw::Array { items, .. }) => std::mem::take(items),
+        Some(Raw::Const(Datum::Array(it))) => it.items.iter().cloned().map(Raw::Const).collect(),
+        _ => return false,
+    };
+    if items.is_empty() {
+        return false;
+    }
+    operands.pop();
+    operands.extend(items);
+    types.pop();
+    types.resize(operands.len(), *ty);
+    true
+}
+
 /// Returns a function's lower-case name, without a `pg_catalog.` prefix.
 pub(super) fn function_name(name: &ast::ObjectName) -> String {
     let parts: Vec<&str> = name.parts.iter().map(|p| p.value.as_str()).collect();
@@ -203,7 +222,9 @@ impl Analyzer<'_> {
         }
         let fields = result_fields(entry, defined)?;
         let spec = fields.as_ref().map_or(TypeSpec::plain(result), |it| self.record_type(it));
-        let types = resolved.args.iter().map(|(_, ty)| *ty).collect();
+        let mut types = resolved.args.iter().map(|(_, ty)| *ty).collect();
+        let is_spread =
+            is_variadic && entry.variadic && !spread_listed(entry, &mut operands, &mut types);
         let semantics = match (entry.name, operands.last()) {
             // The dialects agree on any other count, and so share indexes and scan programs.
             ("right", Some(Raw::Const(Datum::Int(count)))) if *count != i64::from(i32::MIN) => {
@@ -212,7 +233,7 @@ impl Analyzer<'_> {
             _ => self.semantics(),
         };
         let binding = Binding { args: types, result, fields, semantics, check: None };
-        let call = if is_variadic && entry.variadic {
+        let call = if is_spread {
             operands.insert(0, Raw::Const(Datum::Oid(procs::oid_of_overload(entry))));
             Raw::Call(FuncRef::bound(&SPREAD, binding), operands)
         } else {
