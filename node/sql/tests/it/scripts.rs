@@ -37,6 +37,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "foreign_keys",
     "function_edges",
     "generated_columns",
+    "immutability",
     "index_placement",
     "index_plans",
     "indexes",
@@ -141,7 +142,7 @@ scripts! {
     settings
     comments dump extensions catalogs_15
     dialect_results postgres_expressions postgres_order postgres_types stored_dialects
-    schemas table_sources temporary_tables partitioned_tables
+    schemas table_sources temporary_tables partitioned_tables immutability
     domains composite_types user_type_literals
     enums views view_dependencies view_privileges materialized_views
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert

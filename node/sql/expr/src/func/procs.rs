@@ -83,7 +83,7 @@ pub(super) static BY_NAME: LazyLock<HashMap<&'static str, Vec<&'static Builtin>>
     });
 
 /// Returns the overload with an OID.
-pub(super) fn by_oid(oid: u32) -> Option<&'static Builtin> {
+pub fn by_oid(oid: u32) -> Option<&'static Builtin> {
     library().nth(oid.checked_sub(FIRST_OF_LIBRARY)? as usize)
 }
 

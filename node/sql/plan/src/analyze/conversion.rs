@@ -21,7 +21,9 @@ use super::column::default_mismatch_error;
 use super::context::AnalysisContext;
 use super::enums::with_qualified_types;
 use super::index::parse_stored;
-use super::mutability::is_mutable;
+use super::mutability::{
+    has_postgres_markings, is_marked_mutable, is_mutable, unmarked_mutability_error,
+};
 use super::raw::{Typed, Unplanned, lower};
 use super::scope::{Clause, stored_scope};
 use super::types::has_session_input;
@@ -154,12 +156,20 @@ impl Analyzer<'_> {
         if has_sort_key(&typed.expr) {
             return Err(stored_order_error("generated columns"));
         }
-        let found = typed.ty();
+        let (found, goes_by_markings) = (typed.ty(), has_postgres_markings(mark));
+        let not_immutable = || invalid("generation expression is not immutable");
+        // PostgreSQL does not look at the cast to the column's type.
+        if is_new && goes_by_markings && is_marked_mutable(table, &typed.expr) {
+            return Err(not_immutable());
+        }
         let value = self
             .as_stored(&qualified, |it, _| it.coerce(typed, column.spec, CastContext::Assignment));
         let value = value.map_err(|error| default_mismatch_error(error, column, found))?;
         if is_new && found != SqlType::Unknown && is_mutable(table, &value) {
-            return Err(invalid("generation expression is not immutable"));
+            return Err(match goes_by_markings {
+                true => unmarked_mutability_error("generated columns"),
+                false => not_immutable(),
+            });
         }
         let (value, mut read) = (lower(value)?, Vec::new());
         value.columns(&mut read);

@@ -22,7 +22,9 @@ use super::collate::{has_sort_key, stored_order_error};
 use super::context::AnalysisContext;
 use super::dialect::with_mark;
 use super::enums::with_qualified_types;
-use super::mutability::is_mutable;
+use super::mutability::{
+    has_postgres_markings, is_marked_mutable, is_mutable, unmarked_mutability_error,
+};
 use super::names::{column_id, generated_name};
 use super::raw::{Raw, Typed, lower};
 use super::scope::{Clause, stored_scope};
@@ -135,7 +137,14 @@ impl Analyzer<'_> {
         if has_sort_key(&typed.expr) {
             return Err(stored_order_error(place).with_position(e.pos().0));
         }
-        if is_new && is_mutable(table, &typed.expr) {
+        if !is_new {
+            return Ok(typed);
+        }
+        let is_refused = match has_postgres_markings(dialect_mark::split(e).0) {
+            true => is_marked_mutable(table, &typed.expr),
+            false => is_mutable(table, &typed.expr),
+        };
+        if is_refused {
             return Err(SqlError::new(
                 SqlState::INVALID_OBJECT_DEFINITION,
                 format!("functions in {place} must be marked IMMUTABLE"),
@@ -144,6 +153,9 @@ impl Analyzer<'_> {
                 "The value must not depend on the time, settings, enum labels or other tables.",
             )
             .with_position(e.pos().0));
+        }
+        if is_mutable(table, &typed.expr) {
+            return Err(unmarked_mutability_error(place).with_position(e.pos().0));
         }
         Ok(typed)
     }
