@@ -173,3 +173,36 @@ CREATE DATABASE other
 CREATE TABLE other.public.rich (LIKE rich)
 
 CREATE TABLE other.public.rich AS TABLE rich
+
+-- A table that is filled at once has the modifiers of the branches that constants leave.
+
+SET dialect = postgresql15
+
+CREATE TABLE limited (a varchar(3), b varchar(5), n numeric(5,2), i int)
+
+CREATE TABLE chosen AS SELECT CASE WHEN true THEN a ELSE b END AS first, CASE WHEN NULL THEN a ELSE b END AS second,
+  CASE WHEN NOT false THEN n END AS no_else, CASE 1 WHEN 1 THEN a ELSE b END AS by_value,
+  CASE WHEN false THEN b WHEN i > 0 THEN a ELSE a END AS rest, CASE WHEN i > 0 THEN a ELSE b END AS open,
+  CASE WHEN false THEN n ELSE 0 END AS converted, coalesce(a, NULL) AS no_null, coalesce('a'::varchar(3), b) AS constant
+FROM limited
+
+CREATE TABLE chosen_later AS SELECT CASE WHEN true THEN a ELSE b END AS first FROM limited WITH NO DATA
+
+CREATE MATERIALIZED VIEW chosen_view AS SELECT CASE WHEN true THEN a ELSE b END AS first FROM limited
+
+SELECT relname, attname, format_type(atttypid, atttypmod) FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+WHERE relname LIKE 'chosen%' AND relkind <> 'i' AND attnum > 0 AND attname <> 'rowid' ORDER BY relname, attnum
+
+INSERT INTO limited VALUES ('abc', 'abcde', 1, 1)
+
+REFRESH MATERIALIZED VIEW chosen_view
+
+TABLE chosen_view
+
+-- PostgreSQL gives these columns the row type of the table.
+
+CREATE TABLE of_rows AS SELECT limited FROM limited
+
+CREATE VIEW of_rows_too AS SELECT array_agg(limited) FROM limited
+
+CREATE VIEW of_records AS SELECT ROW(a, b) FROM limited

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crdb_proto::kv::Isolation;
 use crdb_sql_catalog::acl::CREATE;
 use crdb_sql_catalog::{Access, CatalogData};
-use crdb_sql_plan::analyze::{Params, new_name, new_table};
+use crdb_sql_plan::analyze::{Params, new_name, new_table, stored_columns};
 use crdb_sql_plan::physical::Prepared;
 use crdb_sql_runtime::kv::retry_error;
 use crdb_sqlfront::ast::{CreateTable, Statement};
@@ -112,7 +112,12 @@ impl Session {
         let (info, name) = (&self.info, new_name(self.info.analysis(), &catalog, &create.name)?);
         let name = name.check(&info.env.rights, Access::Privilege(CREATE))?;
         let columns = query.and_then(|it| it.columns.as_deref()).unwrap_or_default();
-        let analyze = |catalog: &CatalogData| new_table(info.analysis(), catalog, create, columns);
+        let columns = create.as_query.as_ref().map(|it| {
+            let query = (&*it.query, params.types);
+            stored_columns(info.analysis(), &catalog, query, it.with_data, columns)
+        });
+        let columns = columns.transpose()?.unwrap_or_default();
+        let analyze = |catalog: &CatalogData| new_table(info.analysis(), catalog, create, &columns);
         let tag = if query.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
         let created = match self.services.schema.create_table(info, &analyze, false).await {
             Err(error) if create.if_not_exists && catalog.has_relation(name.schema, &name.name) => {

@@ -308,7 +308,7 @@ impl Analyzer<'_> {
         }
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         let ty = common_type("COALESCE", &types, self.semantics())?;
-        let spec = self.common_spec(ty, &Vec::from_iter(args.iter().map(|it| it.spec)));
+        let spec = self.coalesce_spec(ty, &args);
         let args = args.into_iter().map(|a| self.coerce_implicit(a, ty)).collect::<Result<_>>()?;
         Ok(Typed::of(Raw::Coalesce(args), spec))
     }

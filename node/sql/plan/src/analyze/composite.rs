@@ -209,6 +209,7 @@ impl Analyzer<'_> {
             it.whole_rows.extend(table.first().map(|first| (first.pos, names)));
         });
         self.gate_whole_row(&columns)?;
+        self.has_row_type = true;
         let (mut members, mut aliases, mut absent) = (Vec::new(), Vec::new(), Vec::new());
         for column in &columns {
             let parts = [table, &[ast::Ident::synthetic(&column.name)]].concat();

@@ -303,6 +303,7 @@ impl Analyzer<'_> {
                 (it.name.clone(), Typed { expr: Raw::Const(Datum::Null), spec: it.spec, collation })
             };
             let row = self.record(columns.map(field).collect())?;
+            self.has_row_type = true;
             let base = Typed { expr: Raw::Const(Datum::Null), ..row };
             self.operands = self.operands.and(base.ty(), base.collation);
             return Ok([vec![base], self.exprs(scope, rest, clause)?].concat());

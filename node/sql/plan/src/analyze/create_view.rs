@@ -41,7 +41,9 @@ pub fn new_view(
     let mut refusals = Refusals(None);
     query.visit(&mut refusals);
     refusals.0.map_or(Ok(()), |feature| Err(SqlError::unsupported(feature)))?;
-    let outputs = analyzer().top_query(&query)?.columns;
+    let mut written = analyzer();
+    let outputs = written.top_query(&query)?.columns;
+    written.refuse_row_types(&outputs)?;
     analyzer().gate_syntax(|visitor| query.visit(visitor))?;
     let columns = view_columns(info, &outputs, &create.columns)?;
 

@@ -451,7 +451,7 @@ impl Analyzer<'_> {
         // PostgreSQL looks at the type of ELSE first.
         types.rotate_right(self.has_postgres_overloads().into());
         let ty = common_type("CASE", &types, self.semantics())?;
-        let spec = self.common_spec(ty, &Vec::from_iter(results.iter().map(|it| it.spec)));
+        let spec = self.case_spec(ty, &conditions, &results);
         let mut results =
             results.into_iter().map(|r| self.coerce_implicit(r, ty)).collect::<Result<Vec<_>>>()?;
         let otherwise = Box::new(results.pop().unwrap_or(Raw::Const(Datum::Null)));

@@ -11,6 +11,7 @@ use super::context::AnalysisContext;
 use super::create_view::new_view;
 use super::names::new_name;
 use super::scope::Relation;
+use super::stored_result::stored_columns;
 use super::table::new_table;
 use crate::physical::{Column, Derivation};
 
@@ -30,6 +31,7 @@ pub fn new_materialized_view(
         collation: Derivation::of_stored(it.collation),
         ..Column::of(it.name.as_str(), it.spec)
     }));
+    let outputs = stored_columns(info, catalog, (&create.query, &[]), with_data, &outputs)?;
     let table = ast::CreateTable::empty(create.name.clone(), ast::Persistence::default());
     let mut new = new_table(info, catalog, &table, &outputs)?;
     new.desc.elements.materialized = Some(Box::new(view));

@@ -66,6 +66,7 @@ mod select;
 mod sequence;
 mod size;
 mod srf;
+mod stored_result;
 mod subquery;
 mod table;
 mod table_source;
@@ -122,6 +123,7 @@ pub use partition::apply_partitioning;
 pub use partitioned_table::{partition_definition, partition_place};
 pub use rules::{job_rules, verified_rules};
 pub use sequence::{apply_options, new_sequence};
+pub use stored_result::stored_columns;
 pub use table::{new_table, with_primary_key};
 pub use type_definition::TypeDefiner;
 pub use utility::{parameter_types, zone_field_type};
@@ -216,6 +218,11 @@ pub(crate) struct Analyzer<'a> {
     draws_freely: bool,
     /// The table that a CREATE TABLE AS fills, which its query does not see.
     new_table: Option<u64>,
+    /// The SELECT whose rows fill a new table, and whether its items are being analyzed.
+    stored_select: Option<ast::Pos>,
+    in_stored_items: bool,
+    /// Whether a record so far may have the row type of a relation in PostgreSQL.
+    has_row_type: bool,
     /// The privileges that the statement needs.
     needs: PlanNeeds,
     /// The role whose rights the analyzed text runs with.
@@ -280,6 +287,9 @@ impl<'a> Analyzer<'a> {
             default_sequences: Vec::new(),
             draws_freely: false,
             new_table: None,
+            stored_select: None,
+            in_stored_items: false,
+            has_row_type: false,
             needs: PlanNeeds::default(),
             run_as: RunAs::User,
             locked: LockedItems::default(),

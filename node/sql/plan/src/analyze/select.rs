@@ -39,7 +39,10 @@ impl Analyzer<'_> {
         }
         let is_distinct = matches!(select.distinct, ast::Distinct::Distinct | ast::Distinct::On(_));
         scope.subqueries = (is_distinct || !select.group_by.is_empty()).then(Default::default);
+        let is_stored = self.stored_select == Some(select.pos);
+        let outer = std::mem::replace(&mut self.in_stored_items, is_stored);
         let items = self.select_items(&mut scope, &select.items)?;
+        self.in_stored_items = outer;
         let groups = self.group_by(&mut scope, &select.group_by, &items)?;
         let groups = GroupBy::new(groups, select.grouping.as_ref(), self.info.limits)?;
         let having = select.having.as_ref();
