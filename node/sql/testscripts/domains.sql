@@ -412,3 +412,33 @@ DROP DOMAIN public.level
 ALTER DOMAIN public.level RENAME TO grade
 
 SELECT l FROM levels
+
+-- A gap is NULL, and only new elements are checked.
+
+CREATE DOMAIN present AS varchar(3) NOT NULL
+
+CREATE TABLE gaps (a present[], e present)
+
+INSERT INTO gaps VALUES ('{a}', 'e')
+
+UPDATE gaps SET a[3] = 'c', a[5:6] = '{e,f}' RETURNING a
+
+UPDATE gaps SET a[1] = NULL, a[2] = 'b'
+
+UPDATE gaps SET a[7:8] = '{g,NULL}'
+
+UPDATE gaps SET a[1] = 'long'
+
+UPDATE gaps SET a = array_append(a, 'g') RETURNING a
+
+UPDATE gaps SET a = e || a || e RETURNING a
+
+SELECT pg_typeof(array_append(a, e)) AS append, pg_typeof(array_prepend('x', a)) AS prepend, pg_typeof(a || a) AS cat,
+  pg_typeof(array_remove(a, e)) AS remove, pg_typeof(array_append(a, 'x'::text)) AS mixed, array_position(a, 'c')
+FROM gaps
+
+SELECT array_append(a, 'long') FROM gaps
+
+SELECT array_append(a, NULL) FROM gaps
+
+SELECT a || '{long}' FROM gaps

@@ -235,11 +235,17 @@ impl Analyzer<'_> {
             );
         }
         let value = self.expr_for(scope, value, (takes, CastContext::Assignment), clause)?;
-        let value = self.coerce(value, TypeSpec::plain(takes), CastContext::Assignment)?;
+        // Only the new elements are checked, so that a gap is NULL even for a NOT NULL domain.
+        let (wanted, result) = match array.spec.is_array_of_domain() {
+            true if takes == ty => (array.spec, array.spec),
+            true => (element_spec(self.snapshot, array.spec), array.spec),
+            false => (TypeSpec::plain(takes), TypeSpec::plain(ty)),
+        };
+        let value = self.coerce(value, wanted, CastContext::Assignment)?;
         let args =
             [vec![array.expr, value], self.subscript_operands(scope, ty, &subscripts, clause)?]
                 .concat();
-        Ok(Typed::new(array_call(function, args, ty), ty))
+        Ok(Typed::of(array_call(function, args, ty), result))
     }
 
     /// Adds `by` to a subscript if `of` is a vector type. Vectors count from 0, and arrays from 1.

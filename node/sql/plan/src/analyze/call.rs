@@ -200,6 +200,7 @@ impl Analyzer<'_> {
         self.volatile |= entry.volatile;
         self.effects += usize::from(entry.has_effects);
         let collations = Operands::of(&args);
+        let domain = self.shared_domain(entry, &args);
         let (mut args, mut operands) = (Vec::from_iter(args.into_iter().map(Some)), Vec::new());
         for (source, ty) in &resolved.args {
             let arg = match *source {
@@ -212,7 +213,12 @@ impl Analyzer<'_> {
             if entry.args.get(operands.len()).or(entry.args.last()) == Some(&Arg::Any) {
                 self.check_determined(&arg)?;
             }
-            operands.push(self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment)?);
+            let wanted = match (entry.args.get(operands.len()), domain) {
+                (Some(Arg::Common), Some([element, _])) => element,
+                (Some(Arg::CommonArr), Some([_, array])) => array,
+                _ => TypeSpec::plain(*ty),
+            };
+            operands.push(self.coerce(arg, wanted, CastContext::Assignment)?);
         }
         if entry.name == "regexp_replace"
             && !self.has_postgres_overloads()
@@ -221,7 +227,11 @@ impl Analyzer<'_> {
             entry = superseded_by(entry).unwrap_or(entry);
         }
         let fields = result_fields(entry, defined)?;
-        let spec = fields.as_ref().map_or(TypeSpec::plain(result), |it| self.record_type(it));
+        let spec = match (&fields, domain) {
+            (Some(fields), _) => self.record_type(fields),
+            (None, Some([_, array])) if entry.ret == Ret::Arr => array,
+            _ => TypeSpec::plain(result),
+        };
         let mut types = resolved.args.iter().map(|(_, ty)| *ty).collect();
         let is_spread =
             is_variadic && entry.variadic && !spread_listed(entry, &mut operands, &mut types);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crdb_sql_catalog::type_forms::{DeclaredType, DomainDesc};
 use crdb_sql_catalog::{CatalogData, ColumnDesc, DescState, IndexDesc, TableDesc};
 use crdb_sql_expr::func::user_types::{CHECK_DOMAIN, CHECK_MUTABLE_DOMAIN};
+use crdb_sql_expr::func::{Arg, Builtin};
 use crdb_sql_expr::{Binding, Expr, FuncRef, ValueCheck};
 use crdb_value::names::quote_ident;
 use crdb_value::{Datum, Result, SqlError, SqlType, TypeSpec};
@@ -16,7 +17,7 @@ use crdb_value::{Datum, Result, SqlError, SqlType, TypeSpec};
 use super::Analyzer;
 use super::index::parse_stored;
 use super::mutability::is_mutable;
-use super::raw::{Raw, lower};
+use super::raw::{Raw, Typed, lower};
 use super::types::may_have_constraints;
 
 /// Resolves the type of a domain's base or of an attribute, which the catalog must have.
@@ -73,6 +74,23 @@ pub(super) fn without_check(e: Raw) -> Raw {
 }
 
 impl Analyzer<'_> {
+    /// Returns the domain that all typed arrays and elements have in a call such as `array_append`,
+    /// and the array of that domain.
+    pub(super) fn shared_domain(&self, entry: &Builtin, args: &[Typed]) -> Option<[TypeSpec; 2]> {
+        if !entry.args.contains(&Arg::CommonArr) || !self.has_postgres_overloads() {
+            return None;
+        }
+        let typed = entry.args.iter().zip(args).filter(|(_, it)| it.ty() != SqlType::Unknown);
+        let mut elements = typed.filter_map(|(param, arg)| match param {
+            Arg::CommonArr => Some(element_spec(self.snapshot, arg.spec)),
+            Arg::Common => Some(arg.spec),
+            _ => None,
+        });
+        let element = elements.next().filter(|it| it.domain != 0)?;
+        let array = TypeSpec { ty: element.ty.array_of()?, domain: element.domain + 1, ..element };
+        elements.all(|it| it.domain == element.domain).then_some([element, array])
+    }
+
     /// Makes an expression fail unless its value satisfies the domains in `spec`.
     pub(super) fn with_domain_checks(&mut self, value: Raw, spec: TypeSpec) -> Result<Raw> {
         let Some(check) = self.value_check(spec)? else { return Ok(value) };
