@@ -335,3 +335,15 @@ SELECT json_populate_record(NULL::date, '{"a": 1}')
 SET search_path = later, public
 
 SELECT to_json(json_populate_record(NULL::hidden, '{"a": 1, "b": 2}'))
+
+-- Only an expression that selects an attribute keeps it from being renamed.
+
+CREATE TYPE short_names AS (a int, e int)
+
+CREATE TABLE named_shortly (pair short_names CHECK ((pair).a > 0), note text DEFAULT lower('e'))
+
+ALTER TYPE short_names RENAME ATTRIBUTE e TO f
+
+ALTER TYPE short_names RENAME ATTRIBUTE a TO b
+
+INSERT INTO named_shortly VALUES (ROW(1, 2)) RETURNING to_json(pair)

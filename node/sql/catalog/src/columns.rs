@@ -114,6 +114,16 @@ pub fn reads_whole_row(sql: &str, table: &TableDesc) -> bool {
     table.columns.iter().all(|it| it.name != table.name) && reads_name(sql, &table.name)
 }
 
+/// Whether a stored expression selects a field of this name from any record.
+pub fn reads_field(sql: &str, name: &str) -> bool {
+    let mut is_read = false;
+    edit_sql(&mut sql.to_owned(), |part| {
+        is_read |= matches!(part, Expr::Field { field, .. } if field.value == name);
+        false
+    });
+    is_read
+}
+
 fn reads_name(sql: &str, name: &str) -> bool {
     let mut is_read = false;
     edit_sql(&mut sql.to_owned(), |part| {
@@ -153,12 +163,7 @@ impl TableDesc {
     /// rename does not follow.
     pub fn check_no_field(&self, name: &str) -> Result<()> {
         for sql in self.clone().sql_mut().filter(|sql| reads_whole_row(sql, self)) {
-            let mut is_read = false;
-            edit_sql(sql, |part| {
-                is_read |= matches!(part, Expr::Field { field, .. } if field.value == name);
-                false
-            });
-            if is_read {
+            if reads_field(sql, name) {
                 let feature = format!("renaming a column that {sql} reads as a field of its row");
                 return Err(SqlError::unsupported(feature)
                     .with_hint("Replace the expression by one that names the column directly."));

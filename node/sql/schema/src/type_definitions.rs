@@ -4,6 +4,7 @@
 //! composite type other fields, only while no table uses it. A transaction that starts to use a
 //! type locks it and the types that it consists of, so that the two cannot overlap.
 
+use crdb_sql_catalog::columns::{edit_sql, reads_field};
 use crdb_sql_catalog::type_forms::{AttributeDesc, CompositeDesc, DomainCheck, DomainDesc};
 use crdb_sql_catalog::{EnumDesc, TableDesc, duplicate_relation};
 use crdb_sql_plan::analyze::TypeDefiner;
@@ -51,6 +52,22 @@ fn check_attributes(info: &SessionInfo, all: &[AttributeDesc]) -> Result<()> {
     let Some(twice) = all.iter().find(|it| !seen.insert(&it.name)) else { return Ok(()) };
     let message = format!("column \"{}\" specified more than once", twice.name);
     Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message))
+}
+
+/// Whether a stored expression has a function that converts between records and JSON. The values
+/// that an index or a generated column has stored for it may depend on the names of fields.
+fn may_use_field_names(sql: &str) -> bool {
+    let mut is_found = false;
+    edit_sql(&mut sql.to_owned(), |part| {
+        if let ast::Expr::Function(call) = part {
+            let name = call.name.last().as_str().replace("jsonb", "json");
+            is_found |= name.ends_with("to_json")
+                || name.starts_with("json_build_")
+                || name == "json_populate_record";
+        }
+        false
+    });
+    is_found
 }
 
 impl TableEdits<'_> {
@@ -217,16 +234,19 @@ impl TableEdits<'_> {
     /// Fails if a stored text may name an attribute. Stored values have no names.
     fn refuse_named_attribute(&mut self, ty: &EnumDesc, name: &str) -> Result<()> {
         let (snapshot, change) = (self.snapshot, "renaming an attribute");
-        // The printed form of a name can differ from it only in its quotes.
-        let part = name.split('"').next().unwrap_or_default();
-        let mentions = |sql: &String| sql.contains(part);
+        let mentions = |sql: &String| reads_field(sql, name);
         for holder in snapshot.with_dependent_types(ty, |_, _| true) {
             if holder.domain.iter().flat_map(DomainDesc::sql).any(mentions) {
                 return Err(in_use_error(change, &format!("type {}", holder.ty())));
             }
             let tables = self.tables_using(holder);
-            let has_text =
-                |table: &TableDesc| expressions(&mut table.clone()).any(|(sql, _)| mentions(sql));
+            let has_text = |table: &TableDesc| {
+                let mut generated = table.columns.iter().filter_map(|it| it.generated.as_ref());
+                let mut indexed = table.elements.indexes.iter().flat_map(|it| it.sql());
+                expressions(&mut table.clone()).any(|(sql, _)| mentions(sql))
+                    || generated.any(|sql| may_use_field_names(sql))
+                    || indexed.any(|sql| may_use_field_names(sql))
+            };
             let queries = tables
                 .iter()
                 .map(|it| it.id)

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sql_catalog::acl::CREATE;
+use crdb_sql_catalog::columns::reads_column;
 use crdb_sql_catalog::comment::NamedComment;
 use crdb_sql_catalog::elements::{Elements, IndexState, SecondaryIndex, Validity};
 use crdb_sql_catalog::encoding::is_key_type;
@@ -283,20 +284,13 @@ pub fn with_primary_key(
     Ok(new)
 }
 
-/// Whether an index or a constraint may read the column at `position`.
+/// Whether an index or a constraint reads the column at `position`.
 pub(super) fn is_used(table: &TableDesc, position: usize) -> bool {
     let (Some(column), elements) = (table.columns.get(position), &table.elements) else {
         return false;
     };
-    let mentions =
-        |text: &Option<String>| text.as_ref().is_some_and(|text| text.contains(&column.name));
-    let in_index = |index: &SecondaryIndex| {
-        index.key.iter().any(|part| part.column == column.id || mentions(&part.expression))
-            || index.stored.contains(&column.id)
-            || mentions(&index.predicate)
-    };
-    elements.indexes.iter().any(in_index)
-        || table.columns.iter().any(|it| mentions(&it.generated))
+    elements.indexes.iter().any(|index| index.uses(column))
+        || table.columns.iter().flat_map(|it| &it.generated).any(|sql| reads_column(sql, column))
         || elements.checks.iter().any(|check| check.columns.contains(&column.id))
         || elements.foreign_keys.iter().any(|key| key.columns.contains(&column.id))
 }
