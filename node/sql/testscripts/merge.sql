@@ -368,3 +368,15 @@ MERGE INTO users USING (VALUES (2, 'c')) x (k, e) ON email = e
 WHEN NOT MATCHED THEN INSERT VALUES (k, e)
 
 SELECT * FROM users ORDER BY id
+
+-- A source cannot have the name of the target, even in another schema.
+
+CREATE SCHEMA twins
+
+CREATE TABLE twin (a int)
+
+CREATE TABLE twins.twin (a int)
+
+MERGE INTO twin USING twins.twin ON true WHEN MATCHED THEN DELETE
+
+MERGE INTO twin USING twins.twin AS other ON true WHEN MATCHED THEN DELETE

@@ -94,6 +94,20 @@ fn read_columns(actions: &[Action]) -> ColumnSet {
     read
 }
 
+/// Fails if the source is a table with the target's name, even in another schema.
+fn check_source_name(merge: &ast::Merge) -> Result<()> {
+    fn name(table: &ast::TableRef) -> &str {
+        table.alias.as_ref().map_or(table.name.last(), |it| &it.name).as_str()
+    }
+    match &merge.source {
+        ast::TableExpr::Table(source) if name(source) == name(&merge.table) => {
+            let message = format!("table name \"{}\" specified more than once", name(source));
+            Err(SqlError::new(SqlState::DUPLICATE_ALIAS, message).with_hint("Give one an alias."))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn changes(table: &TableDesc, actions: &[Action]) -> Changes {
     let updates = actions.iter().filter(|it| matches!(it, Action::Update(_)));
     Changes {
@@ -137,6 +151,9 @@ impl Analyzer<'_> {
         rename_scope(&mut scope, merge.table.alias.as_ref().map(|it| &it.name));
         let (source, mut source_scope) = self.from(std::slice::from_ref(&merge.source))?;
         check_aliases(&scope, &source_scope)?;
+        if self.dialect.rules().has_postgres_restrictions {
+            check_source_name(merge)?;
+        }
         scope.columns.extend(source_scope.columns.iter().cloned());
 
         let on = self.join_condition(&mut scope, &merge.condition)?;
