@@ -53,6 +53,9 @@ fn parameters_are_inferred() {
         let error =
             session.prepare(&parsed("SELECT $1 IS NULL, $2"), &[999_999]).await.unwrap_err();
         assert_eq!(error.code, SqlState::UNDEFINED_OBJECT);
+        let view = parsed("CREATE MATERIALIZED VIEW m AS SELECT $1::INT");
+        let error = session.prepare(&view, &[]).await.unwrap_err();
+        assert_eq!(error.code, SqlState::FEATURE_NOT_SUPPORTED);
     });
 }
 

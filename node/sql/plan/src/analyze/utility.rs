@@ -49,6 +49,11 @@ impl Analyzer<'_> {
                 let mut query = create.as_query.iter().map(|it| Statement::Query(it.query.clone()));
                 query.try_for_each(|query| self.statement(&query).map(drop))
             }
+            Statement::View(view)
+                if matches!(**view, ast::ViewStatement::CreateMaterialized { .. }) =>
+            {
+                Err(SqlError::unsupported("a parameter in a materialized view"))
+            }
             Statement::Declare(declare) => {
                 self.statement(&Statement::Query(declare.query.clone())).map(drop)
             }
