@@ -155,3 +155,33 @@ ALTER TABLE c DROP COLUMN x CASCADE
 DROP TABLE moved.t CASCADE
 
 SELECT viewname FROM pg_views WHERE schemaname = 'public'
+
+-- In postgresql15, a whole row depends only on the columns that are selected from it.
+
+SET dialect = postgresql15
+
+CREATE TABLE whole (a int, b int, c int, d int, e int, f int)
+
+INSERT INTO whole VALUES (1, 2, 3, 4, 5, 6)
+
+CREATE VIEW whole_text AS SELECT to_json(w) AS j, w::text AS t FROM whole AS w (x, y) WHERE f > 0
+
+CREATE VIEW whole_field AS SELECT (whole).a, (SELECT (r).c FROM (SELECT whole AS r) q) FROM whole
+
+ALTER TABLE whole DROP COLUMN b
+
+ALTER TABLE whole ALTER COLUMN d TYPE text
+
+ALTER TABLE whole DROP COLUMN a
+
+ALTER TABLE whole DROP COLUMN c
+
+ALTER TABLE whole DROP COLUMN f
+
+ALTER TABLE whole ADD COLUMN b text
+
+SELECT * FROM whole_text, whole_field
+
+CREATE VIEW whole_fields AS SELECT (r).* FROM (SELECT whole AS r FROM whole) q
+
+ALTER TABLE whole DROP COLUMN e

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use crdb_settings::Dialect;
 use crdb_sqlfront::ast::{self, Ident, Pos, Visitor};
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlType};
 
@@ -33,8 +34,12 @@ pub(super) struct Bindings {
     pub(super) natural_joins: HashMap<Pos, Vec<String>>,
     /// The names by which columns were looked up, also in vain.
     pub(super) names: BTreeSet<String>,
-    /// The ids of the columns that are read, by relation.
-    pub(super) read: BTreeMap<u64, BTreeSet<u32>>,
+    /// The columns that are read by their names, each as the ids of its relation and itself.
+    read: BTreeSet<(u64, u32)>,
+    /// The columns that are read as parts of whole rows, with the names that their fields may have.
+    in_rows: BTreeMap<(u64, u32), BTreeSet<String>>,
+    /// The names of the fields that are selected from any record.
+    pub(super) field_names: BTreeSet<String>,
     /// The tables whose primary keys a GROUP BY relies on.
     pub(super) grouping_keys: BTreeSet<u64>,
     /// The id of each column of the row that a policy tests. `None` for other texts.
@@ -78,8 +83,10 @@ pub(super) fn record_pos(record: &ast::Expr) -> Option<Pos> {
 }
 
 impl Bindings {
-    /// Records the fields of `(record).*`, if they may come from a relation.
+    /// Records the selection of all fields of a record. That of a `(record).*` at `pos` is expanded
+    /// if they may come from a relation.
     pub(super) fn add_fields(&mut self, pos: Option<Pos>, fields: &[(String, Typed)]) {
+        self.field_names.extend(fields.iter().map(|(name, _)| name.clone()));
         if let Some(pos) = pos.filter(|_| !self.whole_rows.is_empty()) {
             self.fields.insert(pos, fields.iter().map(|(name, _)| name.clone()).collect());
         }
@@ -172,8 +179,23 @@ impl Bindings {
         for column in scope.columns.iter().filter(|it| it.used) {
             let Some((table, at)) = &column.origin else { continue };
             self.names.insert(column.name.clone());
-            self.read.entry(table.id).or_default().extend(table.columns.get(*at).map(|it| it.id));
+            let Some(own) = table.columns.get(*at) else { continue };
+            if column.is_named {
+                self.read.insert((table.id, own.id));
+            } else {
+                let names = self.in_rows.entry((table.id, own.id)).or_default();
+                names.extend([column.name.clone(), own.name.clone()]);
+            }
         }
+    }
+
+    /// Whether a text of this dialect depends on a column. In PostgreSQL, a whole row does not
+    /// depend on its columns, unless they are selected from it.
+    pub(super) fn depends_on(&self, column: (u64, u32), dialect: Dialect) -> bool {
+        let is_needed = |names: &BTreeSet<String>| {
+            !dialect.rules().has_postgres_overloads || !names.is_disjoint(&self.field_names)
+        };
+        self.read.contains(&column) || self.in_rows.get(&column).is_some_and(is_needed)
     }
 
     /// Records a `*` that stands for the columns of `scope` at these positions.

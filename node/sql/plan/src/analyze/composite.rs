@@ -181,6 +181,7 @@ impl Analyzer<'_> {
         if name.value == ALL_FIELDS {
             return Ok(record);
         }
+        self.bind(|it| it.field_names.extend([name.value.clone()]));
         let fields = self.selectable_fields(record)?;
         let found = fields.into_iter().find(|(field, _)| *field == name.value);
         found.map(|(_, value)| value).ok_or_else(|| {

@@ -371,12 +371,11 @@ impl<'a> Binder<'a> {
             return;
         }
         let Some((id, columns)) = self.bindings.relations.get(&pos) else { return };
-        let read = self.bindings.read.get(id);
         let named = columns.iter().filter(|(_, name)| self.bindings.names.contains(name));
-        let columns = named.map(|(id, name)| BoundColumn {
-            id: *id,
+        let columns = named.map(|(column, name)| BoundColumn {
+            id: *column,
             name: name.clone(),
-            is_read: read.is_some_and(|read| read.contains(id)),
+            is_read: self.bindings.depends_on((*id, *column), self.view.dialect()),
         });
         let reference = Reference { columns: columns.collect(), ..Reference::default() };
         table.name = self.refer(ReferenceKind::Relation, *id, reference);

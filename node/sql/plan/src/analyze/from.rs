@@ -266,6 +266,7 @@ impl Analyzer<'_> {
             (plan, call.expr) = (row.node, column);
         }
         let fields = if single { vec![(column.to_owned(), call)] } else { self.fields(call)? };
+        self.bind(|it| it.add_fields(None, if single { &[] } else { &fields }));
         let (described, mut exprs): (Vec<_>, Vec<_>) =
             fields.into_iter().map(|(name, it)| ((name, it.spec, it.collation), it.expr)).unzip();
         plan = self.plan_subqueries(plan, &mut exprs)?;
@@ -304,7 +305,7 @@ impl Analyzer<'_> {
         if !wanted {
             return (plan, scope);
         }
-        scope.columns.iter_mut().for_each(|column| column.used = true);
+        scope.columns.iter_mut().for_each(|it| (it.used, it.is_named) = (true, true));
         let table = alias
             .map(|a| a.name.value.clone())
             .or_else(|| scope.columns.first().and_then(|c| c.table.clone()));

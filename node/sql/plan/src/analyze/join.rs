@@ -241,6 +241,7 @@ impl Analyzer<'_> {
             let [Some(l), Some(r)] = [at_l, at_r].map(|at| {
                 let column = scope.columns.get_mut(at)?;
                 (column.used, column.merged, column.hidden) = (true, true, true);
+                column.is_named = true;
                 Some(column.value())
             }) else {
                 return Err(SqlError::internal("a USING column is not in scope"));

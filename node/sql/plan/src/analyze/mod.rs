@@ -477,6 +477,7 @@ impl<'a> Analyzer<'a> {
             && let Some(column) = scope.columns.get_mut(at)
         {
             column.used = true;
+            column.is_named |= id.is_none();
             if let Some(bindings) = self.bindings.as_mut().filter(|_| self.outer_queries.is_empty())
             {
                 bindings.add_row_column(reference, column);
@@ -489,6 +490,7 @@ impl<'a> Analyzer<'a> {
             let Some(at) = find_column(&frame.scope, reference)? else { continue };
             let Some(column) = frame.scope.columns.get_mut(at) else { break };
             column.used = true;
+            column.is_named |= id.is_none();
             if let Some(bindings) = self.bindings.as_mut().filter(|_| index == 0) {
                 bindings.add_row_column(reference, column);
             }

@@ -38,6 +38,8 @@ pub(crate) struct ScopeColumn {
     /// The stored table that the column comes from, and its index there.
     pub(super) origin: Option<(Arc<TableDesc>, usize)>,
     pub(super) used: bool,
+    /// Whether it is used other than as a part of a whole row.
+    pub(super) is_named: bool,
 }
 
 impl ScopeColumn {
@@ -56,6 +58,7 @@ impl ScopeColumn {
             is_function: false,
             origin: None,
             used: false,
+            is_named: false,
         }
     }
 

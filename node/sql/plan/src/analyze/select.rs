@@ -167,7 +167,7 @@ impl Analyzer<'_> {
     ) -> Result<Vec<OutputItem>> {
         let (mut items, mut positions) = (Vec::new(), Vec::new());
         for (at, column) in scope.columns.iter_mut().enumerate().filter(|(_, it)| wanted(it)) {
-            column.used = true;
+            (column.used, column.is_named) = (true, true);
             let typed = column.value();
             items.push(OutputItem {
                 column: result_column(column.name.clone(), &typed, Some(column)),
