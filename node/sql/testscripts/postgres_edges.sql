@@ -499,3 +499,45 @@ SELECT timestamp '294260-01-01';
 SELECT age(timestamp 'infinity', timestamp '2020-01-01');
 
 SELECT (SELECT rowid FROM keyless LIMIT 1) = rowid AS is_outer FROM own_rowid;
+
+-- An operator with a character beyond the standard's takes the signs that follow it.
+
+SELECT 2^-1 AS released;
+
+SET dialect = postgresql15;
+
+SELECT 2^-1;
+
+SELECT 1!=-1;
+
+SELECT 2^ -1 AS power, 2*-1 AS product, 1<>-1 AS differs, @ -1 AS absolute;
+
+-- PostgreSQL fails with 42883.
+
+SELECT @-1;
+
+SELECT t.*::text, CAST(t.* AS text), (SELECT t.*::text) FROM (SELECT 1, 2) t;
+
+-- A star after the name of a table stands for the absence of ONLY.
+
+CREATE TABLE starred (a int);
+
+ALTER TABLE starred * ADD COLUMN b int;
+
+ALTER TABLE starred * OWNER TO root;
+
+ALTER TABLE starred * SET SCHEMA public;
+
+CREATE INDEX ON starred * (a);
+
+UPDATE starred * SET a = 1;
+
+DELETE FROM starred * AS s WHERE s.a = 1;
+
+SELECT s.a FROM starred*, starred * s;
+
+SELECT * FROM ONLY starred *;
+
+TRUNCATE starred *;
+
+CREATE TABLE typed OF some_type;

@@ -7,6 +7,17 @@
 
 use crate::limits::NAME_BYTES_MAX;
 
+/// The reading of the few texts that mean different things to CockroachDB and PostgreSQL. A syntax
+/// tree does not depend on it, and is formatted in a way that both read alike.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Grammar {
+    /// `x'..'` is bytes, a number may be hexadecimal, and `~` binds less tightly than `||`.
+    #[default]
+    Cockroach,
+    /// `x'..'` is bits, and operators have PostgreSQL's precedence.
+    Postgres,
+}
+
 /// The kind of a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Token {
@@ -82,6 +93,11 @@ impl Lexeme<'_> {
 
 /// Returns the tokens of a text, without whitespace, comments and a leading byte order mark.
 pub(crate) fn lex(text: &str) -> impl Iterator<Item = Lexeme<'_>> {
+    lex_in(text, Grammar::Cockroach)
+}
+
+/// Like [`lex`], with the ends that operators have in a grammar.
+pub(crate) fn lex_in(text: &str, grammar: Grammar) -> impl Iterator<Item = Lexeme<'_>> {
     let mut rest = text.strip_prefix('\u{feff}').unwrap_or(text);
     std::iter::from_fn(move || {
         while let Some(length) = blank_length(rest.as_bytes()) {
@@ -90,7 +106,8 @@ pub(crate) fn lex(text: &str) -> impl Iterator<Item = Lexeme<'_>> {
         if rest.is_empty() {
             return None;
         }
-        let (token, length) = first_token(rest).unwrap_or((Token::Unterminated, rest.len()));
+        let (token, length) =
+            first_token(rest, grammar).unwrap_or((Token::Unterminated, rest.len()));
         let lexeme = Lexeme { token, text: rest.get(..length)?, start: text.len() - rest.len() };
         rest = rest.get(length..)?;
         Some(lexeme)
@@ -98,7 +115,7 @@ pub(crate) fn lex(text: &str) -> impl Iterator<Item = Lexeme<'_>> {
 }
 
 /// Returns the kind and length of the first token, or `None` if it is unterminated.
-fn first_token(text: &str) -> Option<(Token, usize)> {
+fn first_token(text: &str, grammar: Grammar) -> Option<(Token, usize)> {
     let bytes = text.as_bytes();
     Some(match bytes {
         [b'\'', ..] => (Token::String, quoted_end(bytes, 0, false)?),
@@ -127,7 +144,7 @@ fn first_token(text: &str) -> Option<(Token, usize)> {
         [b':', b':', ..] => (Token::Cast, 2),
         [b':', ..] => (Token::Colon, 1),
         [b'/', b'*', ..] => return None,
-        _ => match operator(text) {
+        _ => match operator(text, grammar) {
             "" => (Token::Invalid, 1),
             "=" => (Token::Eq, 1),
             "+" => (Token::Plus, 1),
@@ -207,7 +224,7 @@ fn dollar(text: &str) -> Option<(Token, usize)> {
 }
 
 /// Returns the leading operator, which is empty if there is none.
-fn operator(text: &str) -> &str {
+fn operator(text: &str, grammar: Grammar) -> &str {
     let continues = |at: &usize| match text.as_bytes().get(*at..) {
         Some([b'-', b'-', ..] | [b'/', b'*', ..]) => false,
         Some([byte, ..]) => b"+-*/<>=~!@#%^&|`?".contains(byte),
@@ -218,12 +235,13 @@ fn operator(text: &str) -> &str {
     if run.len() > 1 && run.bytes().all(|it| b"+-*/<>=".contains(&it)) {
         return run.split_at(run.trim_end_matches(['+', '-']).len().max(1)).0;
     }
-    // Unlike in PostgreSQL, any prefix operator may follow these, as in `a!=-1` and `2^-1`.
+    // In CockroachDB's grammar, any prefix operator may follow these, as in `a!=-1` and `2^-1`.
     let precedes_prefix = |head: &&str| {
         run.strip_prefix(*head).is_some_and(|rest| rest.starts_with(['+', '-', '~', '@', '|']))
     };
     match run {
         "^@" | "@@" => run,
+        _ if grammar == Grammar::Postgres => run,
         _ => ["==", "!=", "=", "+", "*", "/", "^", "@"]
             .into_iter()
             .find(precedes_prefix)

@@ -81,6 +81,7 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     let only = is_table && cursor.eat_word("ONLY");
     // The rest is the same for both, because a table's ranges are those of its primary index.
     let of = cursor.table_or_index()?;
+    cursor.eat_descendants(only || !is_table);
     if of.index.is_none() && partitioned_table::is_action(cursor, is_table) {
         return partitioned_table::action(cursor, of.table, (is_table, if_exists));
     }

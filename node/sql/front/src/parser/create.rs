@@ -70,6 +70,7 @@ fn create_table(cursor: &mut Cursor<'_>, persistence: Persistence) -> Result<Sta
         }
         return Ok(Statement::CreateTable(Box::new(table)));
     }
+    cursor.refuse(&["OF"], "CREATE TABLE ... OF a type")?;
     let names = table_source::column_names(cursor)?;
     if !names.is_empty() || !cursor.at(Token::LParen) {
         table_options(cursor, &mut table)?;

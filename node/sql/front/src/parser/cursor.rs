@@ -3,24 +3,13 @@
 use super::tokens::{Located, Tokens};
 use crate::ast::{CreateTable, Expr, Pos};
 use crate::error::{ParseError, Result};
-use crate::lexer::{Lexeme, Token};
+use crate::lexer::{Grammar, Lexeme, Token};
 use crate::limits::{HEIGHT_MAX, MAX_DEPTH};
 
 /// The stack that one level of nesting may need in an unoptimised build.
 const STACK_RED_ZONE_BYTES: usize = 256 << 10;
 /// The size of each further stack segment.
 const STACK_SEGMENT_BYTES: usize = 4 << 20;
-
-/// The reading of the few texts that mean different things to CockroachDB and PostgreSQL. A syntax
-/// tree does not depend on it, and is formatted in a way that both read alike.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Grammar {
-    /// `x'..'` is bytes, a number may be hexadecimal, and `~` binds less tightly than `||`.
-    #[default]
-    Cockroach,
-    /// `x'..'` is bits, and operators have PostgreSQL's precedence.
-    Postgres,
-}
 
 /// A cursor over one statement's tokens.
 pub(super) struct Cursor<'a> {

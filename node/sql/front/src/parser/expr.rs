@@ -103,6 +103,13 @@ impl Cursor<'_> {
             op @ ("!!" | "#" | "@@" | "?-" | "?|") => {
                 return Err(ParseError::unsupported(format!("operator {op}"), pos));
             }
+            // These have a place of their own in PostgreSQL's grammar. Any other may be a prefix.
+            "/" | "%" | "^" | "<" | "<=" | ">" | ">=" | "<>" | "!=" | "=>" => {
+                return self.primary();
+            }
+            op if self.is_postgres() && self.at(Token::Operator) => {
+                return Err(ParseError::unsupported(format!("the prefix operator {op}"), pos));
+            }
             _ if self.at_word("NOT") => (UnaryOp::Not, Precedence::Not),
             _ => return self.primary(),
         };

@@ -119,6 +119,7 @@ impl Cursor<'_> {
             let call = self.plain_call(name)?;
             return self.table_function(call, lateral);
         }
+        self.eat_descendants(only);
         let (index_hint, ordinality) = (self.index_hint()?, self.with_ordinality());
         let alias = self.table_alias()?;
         Ok(TableExpr::Table(TableRef { name, only, alias, index_hint, ordinality }))
@@ -127,9 +128,18 @@ impl Cursor<'_> {
     /// Parses the table of an UPDATE, DELETE or MERGE.
     pub(super) fn target_table(&mut self) -> Result<TableRef> {
         let only = self.at_word("ONLY");
-        let (name, index_hint) = (self.table_name()?, self.index_hint()?);
+        let name = self.table_name()?;
+        self.eat_descendants(only);
+        let index_hint = self.index_hint()?;
         let alias = if self.at_word("SET") { None } else { self.table_alias()? };
         Ok(TableRef { name, only, alias, index_hint, ordinality: false })
+    }
+
+    /// Consumes the optional `*` after the name of a table, which spells out the absence of ONLY.
+    pub(super) fn eat_descendants(&mut self, only: bool) {
+        if !only {
+            self.eat(Token::Star);
+        }
     }
 
     /// Parses `[ONLY] name`.

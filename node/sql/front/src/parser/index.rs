@@ -35,6 +35,7 @@ pub(super) fn create_index(
     cursor.expect_word("ON")?;
     let only = cursor.eat_word("ONLY");
     let table = cursor.object_name()?;
+    cursor.eat_descendants(only);
     if cursor.eat_word("USING") {
         let method = cursor.ident()?;
         // An ordered index serves every lookup that a hash index would.

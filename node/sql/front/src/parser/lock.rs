@@ -8,8 +8,8 @@ pub(super) fn lock_table(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.expect_word("LOCK")?;
     cursor.eat_word("TABLE");
     let names = cursor.comma_separated(|cursor| {
-        cursor.eat_word("ONLY");
-        cursor.object_name()
+        let only = cursor.eat_word("ONLY");
+        cursor.object_name().inspect(|_| cursor.eat_descendants(only))
     })?;
     let mut mode = TableLockMode::AccessExclusive;
     if cursor.eat_word("IN") {

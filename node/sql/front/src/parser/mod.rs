@@ -50,7 +50,6 @@ mod window;
 mod zone;
 
 use cursor::Cursor;
-pub use cursor::Grammar;
 use tokens::{Located, Tokens};
 
 use crate::ast::{
@@ -58,6 +57,7 @@ use crate::ast::{
     Unsupported,
 };
 use crate::error::{ParseError, ParseErrorKind, Result};
+pub use crate::lexer::Grammar;
 use crate::lexer::Token;
 
 /// One statement with its source.
@@ -87,14 +87,14 @@ pub fn parse_in(sql: &str, grammar: Grammar) -> Result<Vec<Parsed>> {
             pos,
         ));
     }
-    let parsed = Tokens::of(sql)
+    let parsed = Tokens::of(sql, grammar)
         .and_then(|source| source.statements().map(|it| parse_one(&source, it, grammar)).collect());
     parsed.map_err(|error| password::without_password(sql, error))
 }
 
 /// Parses one scalar expression, such as a stored default.
 pub fn parse_expression(sql: &str) -> Result<Expr> {
-    let source = Tokens::of(sql)?;
+    let source = Tokens::of(sql, Grammar::Cockroach)?;
     let mut statements = source.statements();
     let mut cursor = Cursor::new(&source, statements.next().unwrap_or_default());
     if statements.next().is_some() {
@@ -278,7 +278,8 @@ fn truncate(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.expect_word("TRUNCATE")?;
     cursor.eat_word("TABLE");
     let only = cursor.eat_word("ONLY");
-    let names = cursor.object_names()?;
+    let names = cursor
+        .comma_separated(|cursor| cursor.object_name().inspect(|_| cursor.eat_descendants(only)))?;
     let restart_identity = cursor.eat_words(&["RESTART", "IDENTITY"]);
     if !restart_identity {
         cursor.eat_words(&["CONTINUE", "IDENTITY"]);

@@ -172,6 +172,7 @@ pub(super) fn sets_owner(cursor: &Cursor<'_>) -> bool {
     while at < 9 && cursor.peek_nth(at + 1) == Token::Period {
         at += 2;
     }
+    at += usize::from(word(1) == "TABLE" && cursor.peek_nth(at + 1) == Token::Star);
     matches!(
         word(1).as_str(),
         "DATABASE" | "SCHEMA" | "TABLE" | "SEQUENCE" | "VIEW" | "TYPE" | "DOMAIN"
@@ -186,7 +187,7 @@ pub(super) fn set_owner(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.next();
     let is_relation = matches!(kind.as_str(), "TABLE" | "SEQUENCE" | "VIEW");
     let if_exists = is_relation && cursor.eat_words(&["IF", "EXISTS"]);
-    cursor.eat_word("ONLY");
+    let only = cursor.eat_word("ONLY");
     let target = match kind.as_str() {
         "DATABASE" => GrantTarget::Databases(vec![database_name(cursor)?]),
         "SCHEMA" => GrantTarget::Schemas(vec![cursor.object_name()?]),
@@ -196,6 +197,7 @@ pub(super) fn set_owner(cursor: &mut Cursor<'_>) -> Result<Statement> {
         "TYPE" => GrantTarget::Types(vec![cursor.object_name()?]),
         _ => GrantTarget::Tables(vec![cursor.object_name()?]),
     };
+    cursor.eat_descendants(only);
     cursor.expect_word("OWNER")?;
     cursor.expect_word("TO")?;
     Ok(statement(AccessStatement::SetOwner { target, if_exists, owner: role_spec(cursor)? }))

@@ -52,6 +52,7 @@ pub(super) fn moved_kind(cursor: &Cursor<'_>) -> Option<MovedKind> {
     while at < 9 && cursor.peek_nth(at + 1) == Token::Period {
         at += 2;
     }
+    at += usize::from(word(1) == "TABLE" && cursor.peek_nth(at + 1) == Token::Star);
     let kind = match word(1).as_str() {
         "TABLE" => MovedKind::Table,
         "SEQUENCE" => MovedKind::Sequence,
@@ -69,8 +70,9 @@ pub(super) fn set_schema(cursor: &mut Cursor<'_>, kind: MovedKind) -> Result<Sta
     cursor.next();
     let if_exists =
         !matches!(kind, MovedKind::Type | MovedKind::Domain) && cursor.eat_words(&["IF", "EXISTS"]);
-    cursor.eat_word("ONLY");
+    let only = cursor.eat_word("ONLY");
     let name = cursor.object_name()?;
+    cursor.eat_descendants(only);
     ["SET", "SCHEMA"].iter().try_for_each(|word| cursor.expect_word(word))?;
     Ok(Statement::SetSchema(SetSchema { kind, name, if_exists, schema: cursor.ident()? }))
 }

@@ -3,7 +3,7 @@
 use crate::MAX_TOKENS;
 use crate::ast::Pos;
 use crate::error::{ParseError, ParseErrorKind, Result};
-use crate::lexer::{Lexeme, Token, lex};
+use crate::lexer::{Grammar, Lexeme, Token, lex_in};
 
 /// The number of characters of an unterminated token that its error quotes.
 const QUOTED_CHARS_MAX: usize = 100;
@@ -26,7 +26,7 @@ pub(super) struct Tokens<'a> {
 }
 
 impl<'a> Tokens<'a> {
-    pub(super) fn of(text: &'a str) -> Result<Self> {
+    pub(super) fn of(text: &'a str, grammar: Grammar) -> Result<Self> {
         let (is_ascii, mut bytes, mut chars) = (text.is_ascii(), 0, 0);
         let mut locate = |lexeme: Lexeme<'a>| {
             let passed = text.get(bytes..lexeme.start).unwrap_or_default();
@@ -35,7 +35,7 @@ impl<'a> Tokens<'a> {
             Located { lexeme, pos: u32::try_from(chars + 1).map_or(Pos::UNKNOWN, Pos), extent: 1 }
         };
         let (mut all, mut open) = (Vec::<Located<'a>>::new(), Vec::new());
-        for (index, lexeme) in (0_u32..).zip(lex(text)) {
+        for (index, lexeme) in (0_u32..).zip(lex_in(text, grammar)) {
             let located = locate(lexeme);
             match lexeme.token {
                 _ if all.len() == MAX_TOKENS => return Err(too_many_tokens()),

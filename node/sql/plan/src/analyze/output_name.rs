@@ -32,6 +32,9 @@ pub(super) fn output_name(e: &ast::Expr, dialect: Dialect) -> String {
         ast::Expr::Literal(ast::Literal::Bool(_), _) if !is_exact => "bool".to_owned(),
         ast::Expr::Collate { expr, .. } | ast::Expr::Subscript { expr, .. } => output_name(expr),
         ast::Expr::AtTimeZone { .. } => "timezone".to_owned(),
+        ast::Expr::Field { expr, field } if is_exact && field.value == ast::ALL_FIELDS => {
+            output_name(expr)
+        }
         ast::Expr::Field { field, .. } => field.value.clone(),
         ast::Expr::Row(..) => "row".to_owned(),
         ast::Expr::Subquery(query, _) => match first_branch(&query.body, is_exact) {
