@@ -128,7 +128,7 @@ impl Revision {
             Descriptor::Schema(it) => Some((it.database, it.id)),
             Descriptor::Table(it) => Some((it.database, it.schema)),
             Descriptor::Sequence(it) => Some((it.database, it.schema())),
-            Descriptor::Enum(it) => Some((it.database, it.schema)),
+            Descriptor::Type(it) => Some((it.database, it.schema)),
             _ => None,
         }
     }

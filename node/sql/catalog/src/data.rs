@@ -12,7 +12,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::{ZoneConfig, ZoneConfigs};
 
 use super::elements::ForeignKey;
-use super::enums::EnumDesc;
+use super::enums::TypeDesc;
 use super::lock::{LockMode, SchemaLock};
 use super::reserved_names::Reservation;
 use super::role::Roles;
@@ -49,9 +49,9 @@ pub struct CatalogData {
     pub(super) schema_names: BTreeMap<(u64, Arc<str>), u64>,
     /// The ids of tables and sequences, by database, name and schema.
     pub(super) names: BTreeMap<(u64, Arc<str>, u64), u64>,
-    pub(super) enums: BTreeMap<u64, Arc<EnumDesc>>,
+    pub(super) types: BTreeMap<u64, Arc<TypeDesc>>,
     /// The ids of enums, by schema and name.
-    pub(super) enum_names: BTreeMap<(u64, Arc<str>), u64>,
+    pub(super) type_names: BTreeMap<(u64, Arc<str>), u64>,
     pub roles: Roles,
     pub(super) locks: BTreeMap<u64, Arc<SchemaLock>>,
     pub(super) reservations: BTreeMap<u64, Arc<Reservation>>,
@@ -352,8 +352,8 @@ impl CatalogData {
             schemas: HashMap::new(),
             schema_names: BTreeMap::new(),
             names: BTreeMap::new(),
-            enums: BTreeMap::new(),
-            enum_names: BTreeMap::new(),
+            types: BTreeMap::new(),
+            type_names: BTreeMap::new(),
             roles: Roles::default(),
             locks: BTreeMap::new(),
             reservations: BTreeMap::new(),
@@ -421,7 +421,7 @@ impl CatalogData {
         let database = || self.databases.values().find(|it| it.id == id);
         (self.tables.get(&id).cloned().map(Descriptor::Table))
             .or_else(|| self.sequences.get(&id).cloned().map(Descriptor::Sequence))
-            .or_else(|| self.enums.get(&id).cloned().map(Descriptor::Enum))
+            .or_else(|| self.types.get(&id).cloned().map(Descriptor::Type))
             .or_else(|| self.roles.by_id(id).cloned().map(Descriptor::Role))
             .or_else(|| database().cloned().map(Descriptor::Database))
             .or_else(|| self.schemas.get(&id).cloned().map(Descriptor::Schema))
@@ -431,7 +431,7 @@ impl CatalogData {
     pub fn descriptors(&self) -> impl Iterator<Item = Descriptor> {
         (self.tables.values().cloned().map(Descriptor::Table))
             .chain(self.sequences.values().cloned().map(Descriptor::Sequence))
-            .chain(self.enums.values().cloned().map(Descriptor::Enum))
+            .chain(self.types.values().cloned().map(Descriptor::Type))
             .chain(self.roles.all().cloned().map(Descriptor::Role))
             .chain(self.databases.values().cloned().map(Descriptor::Database))
             .chain(
@@ -468,9 +468,9 @@ impl CatalogData {
                 self.schema_names.insert((schema.database, schema.name.as_str().into()), schema.id);
                 self.schemas.insert(schema.id, schema);
             }
-            Descriptor::Enum(ty) => {
-                self.enum_names.insert((ty.schema, ty.name.as_str().into()), ty.id);
-                self.enums.insert(ty.id, ty);
+            Descriptor::Type(ty) => {
+                self.type_names.insert((ty.schema, ty.name.as_str().into()), ty.id);
+                self.types.insert(ty.id, ty);
             }
             Descriptor::Role(role) => self.roles.insert(role),
             Descriptor::Lock(lock) => drop(self.locks.insert(lock.id, lock)),
@@ -481,8 +481,8 @@ impl CatalogData {
     fn remove(&mut self, id: u64) {
         if let Some(table) = self.tables.remove(&id) {
             self.names.remove(&(table.database, table.name.as_str().into(), table.schema));
-        } else if let Some(ty) = self.enums.remove(&id) {
-            self.enum_names.remove(&(ty.schema, ty.name.as_str().into()));
+        } else if let Some(ty) = self.types.remove(&id) {
+            self.type_names.remove(&(ty.schema, ty.name.as_str().into()));
         } else if let Some(sequence) = self.sequences.remove(&id) {
             self.names.remove(&(
                 sequence.database,

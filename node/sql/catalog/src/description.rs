@@ -3,7 +3,7 @@
 use crdb_settings::Dialect;
 
 use super::comment::{NamedComment, TableComment, TablePart};
-use super::{CatalogData, DatabaseDesc, EnumDesc, TableDesc, class, index_oid};
+use super::{CatalogData, DatabaseDesc, TableDesc, TypeDesc, class, index_oid};
 
 /// A row of `pg_description`.
 #[derive(Clone, Copy)]
@@ -71,7 +71,7 @@ impl TableDesc {
     }
 }
 
-impl EnumDesc {
+impl TypeDesc {
     /// Lists the comments on the type, its constraints and its attributes.
     fn descriptions(&self) -> impl Iterator<Item = Description<'_>> {
         let checks = self.domain.iter().flat_map(|it| &it.checks);
@@ -102,7 +102,7 @@ impl CatalogData {
         let extensions = database.installed_extensions().iter().filter_map(|it| {
             Description::of(class::EXTENSION, it.available()?.oid, it.comment.as_deref())
         });
-        let types = self.enums(database.id).flat_map(|it| it.descriptions());
+        let types = self.types(database.id).flat_map(|it| it.descriptions());
         schemas.chain(extensions).chain(types)
     }
 

@@ -345,7 +345,7 @@ impl Draft {
             let id = database.id;
             let Some(name) = database.initial_schema.name() else {
                 let is_used = merged.tables(id).chain(merged.views(id)).any(|it| it.schema == id)
-                    || merged.enums(id).any(|it| it.schema == id)
+                    || merged.types(id).any(|it| it.schema == id)
                     || merged.sequences(id).any(|it| it.schema() == id);
                 if is_used {
                     return Some("a schema was dropped while it got a new object".to_owned());

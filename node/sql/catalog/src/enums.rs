@@ -9,7 +9,7 @@ use super::type_forms::{CompositeDesc, DeclaredType, DomainDesc};
 
 /// An enum, a domain or a composite type. Written from `Version::MIGRATIONS` on.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct EnumDesc {
+pub struct TypeDesc {
     /// The id, which is even. The next one is the OID of the array type.
     #[prost(uint64, tag = "1")]
     pub id: u64,
@@ -51,7 +51,7 @@ pub struct EnumValue {
     pub key: Vec<u8>,
 }
 
-impl EnumDesc {
+impl TypeDesc {
     pub fn oid(&self) -> u32 {
         u32::try_from(self.id).unwrap_or(u32::MAX)
     }
@@ -112,7 +112,7 @@ impl EnumDesc {
     }
 }
 
-impl EnumCatalog for EnumDesc {
+impl EnumCatalog for TypeDesc {
     fn enum_key(&self, _: u32, label: &str) -> Option<&[u8]> {
         self.values.get(self.position(label)?).map(|it| it.key.as_slice())
     }

@@ -83,7 +83,7 @@ pub use desc::{
     TableDesc, undefined_index,
 };
 pub use draft::Draft;
-pub use enums::{EnumDesc, duplicate_type};
+pub use enums::{TypeDesc, duplicate_type};
 pub use index_layout::{IndexLayout, RowPartitions, entry_prefix};
 pub use lock::{LockMode, SchemaLock, TableUse};
 pub use partition::Partitioning;

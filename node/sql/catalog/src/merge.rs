@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use super::{
-    Acl, DatabaseAccess, DatabaseDesc, Descriptor, EnumDesc, RoleDesc, SchemaDesc, SequenceDesc,
-    TableDesc,
+    Acl, DatabaseAccess, DatabaseDesc, Descriptor, RoleDesc, SchemaDesc, SequenceDesc, TableDesc,
+    TypeDesc,
 };
 
 /// The three versions of a value.
@@ -81,7 +81,7 @@ impl Descriptor {
             Self::Table(it) => Some(&it.acl),
             Self::Sequence(it) => Some(it.acl()),
             Self::Schema(it) => Some(&it.acl),
-            Self::Enum(it) => Some(&it.acl),
+            Self::Type(it) => Some(&it.acl),
             Self::Role(_) | Self::Lock(_) | Self::Reservation(_) => None,
         }
     }
@@ -91,7 +91,7 @@ impl Descriptor {
             Self::Table(it) => Self::Table(Arc::new(TableDesc { acl, ..TableDesc::clone(it) })),
             Self::Sequence(it) => Self::Sequence(Arc::new(SequenceDesc::clone(it).with_acl(&acl))),
             Self::Schema(it) => Self::Schema(Arc::new(SchemaDesc { acl, ..SchemaDesc::clone(it) })),
-            Self::Enum(it) => Self::Enum(Arc::new(EnumDesc { acl, ..EnumDesc::clone(it) })),
+            Self::Type(it) => Self::Type(Arc::new(TypeDesc { acl, ..TypeDesc::clone(it) })),
             Self::Database(_) | Self::Role(_) | Self::Lock(_) | Self::Reservation(_) => {
                 self.clone()
             }

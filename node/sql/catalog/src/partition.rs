@@ -27,7 +27,7 @@ use crdb_value::Datum;
 use crdb_value::names::{quote_ident, quote_literal};
 use prost::{Enumeration, Message};
 
-use super::{EnumDesc, KeyColumn, TableDesc};
+use super::{KeyColumn, TableDesc, TypeDesc};
 use crate::encoding::encode_key_datum;
 
 /// The partitions of a table. Empty if the table is not partitioned.
@@ -140,7 +140,7 @@ impl Partition {
 
 impl Partitioning {
     /// Returns the partitions of `table` with the labels that an enum has now.
-    pub fn with_labels(table: &TableDesc, ty: &EnumDesc) -> Self {
+    pub fn with_labels(table: &TableDesc, ty: &TypeDesc) -> Self {
         let mut partitioning = table.primary.partitioning.clone();
         for (at, part) in table.primary.key.iter().enumerate() {
             if !table.columns.get(part.column).is_some_and(|it| ty.is_used_by(it.spec.ty)) {

@@ -48,7 +48,7 @@ impl CatalogData {
             (D::Database(old), Some(D::Database(new))) if old.name != new.name => {
                 all_in(&|database, _| database == old.id)
             }
-            (D::Enum(old), Some(D::Enum(new)))
+            (D::Type(old), Some(D::Type(new)))
                 if new.values.len() >= old.values.len()
                     && old.values.iter().any(|it| !new.values.contains(it)) =>
             {

@@ -31,7 +31,7 @@ impl Descriptor {
             Self::Table(it) => it.id,
             Self::Sequence(it) => it.id,
             Self::Schema(it) => it.id,
-            Self::Enum(it) => it.id,
+            Self::Type(it) => it.id,
             Self::Role(it) => it.id,
             Self::Lock(it) => it.id,
             Self::Reservation(it) => it.id,
@@ -44,7 +44,7 @@ impl Descriptor {
             Self::Schema(it) => (NameScope::Schemas(it.database), &it.name),
             Self::Table(it) => (NameScope::Relations(it.schema), &it.name),
             Self::Sequence(it) => (NameScope::Relations(it.schema()), &it.name),
-            Self::Enum(it) => (NameScope::Types(it.schema), &it.name),
+            Self::Type(it) => (NameScope::Types(it.schema), &it.name),
             Self::Role(it) => (NameScope::Roles, &it.name),
             Self::Lock(_) | Self::Reservation(_) => return None,
         })
@@ -56,7 +56,7 @@ impl Descriptor {
             Self::Table(it) => it.state == DescState::Dropping,
             Self::Sequence(_)
             | Self::Schema(_)
-            | Self::Enum(_)
+            | Self::Type(_)
             | Self::Role(_)
             | Self::Lock(_)
             | Self::Reservation(_) => false,
@@ -83,7 +83,7 @@ impl Descriptor {
             }
             Self::Sequence(it) => roles_of(it.acl()).collect(),
             Self::Schema(it) => roles_of(&it.acl).collect(),
-            Self::Enum(it) => roles_of(&it.acl).collect(),
+            Self::Type(it) => roles_of(&it.acl).collect(),
             Self::Role(it) => it.member_of.keys().copied().collect(),
             Self::Lock(_) | Self::Reservation(_) => BTreeSet::new(),
         }
@@ -108,7 +108,7 @@ impl Descriptor {
                 ids.extend(it.owner.map(|owner| owner.table));
             }
             Self::Schema(it) => ids.extend([it.database]),
-            Self::Enum(it) => ids.extend(it.used_types().chain([it.database, it.schema])),
+            Self::Type(it) => ids.extend(it.used_types().chain([it.database, it.schema])),
             Self::Database(_) | Self::Role(_) | Self::Lock(_) | Self::Reservation(_) => {}
         }
         ids.remove(&self.id());
@@ -122,7 +122,7 @@ impl Descriptor {
             Self::Table(it) => it.modified,
             Self::Sequence(it) => it.modified,
             Self::Schema(_)
-            | Self::Enum(_)
+            | Self::Type(_)
             | Self::Role(_)
             | Self::Lock(_)
             | Self::Reservation(_) => 0,
@@ -135,7 +135,7 @@ impl Descriptor {
             Self::Table(it) => Arc::make_mut(it).modified = version,
             Self::Sequence(it) => Arc::make_mut(it).modified = version,
             Self::Schema(_)
-            | Self::Enum(_)
+            | Self::Type(_)
             | Self::Role(_)
             | Self::Lock(_)
             | Self::Reservation(_) => {}
@@ -148,7 +148,7 @@ impl Descriptor {
             Self::Table(it) => it.encode(),
             Self::Sequence(it) => it.encode_descriptor(),
             Self::Schema(it) => it.encode_descriptor(),
-            Self::Enum(it) => it.encode_descriptor(),
+            Self::Type(it) => it.encode_descriptor(),
             Self::Role(it) => it.encode_descriptor(),
             Self::Lock(it) => it.encode_descriptor(),
             Self::Reservation(it) => it.encode_descriptor(),

@@ -18,7 +18,7 @@ use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
 use super::partition::{Partition, Tuple};
 pub use super::stored_regions::{Home, Region, RegionState, Regions, SuperRegion};
-use super::{CatalogData, EnumDesc, KeyColumn, TableDesc};
+use super::{CatalogData, KeyColumn, TableDesc, TypeDesc};
 use crate::encoding::encode_key_datum;
 
 /// The name of the region type.
@@ -200,7 +200,7 @@ impl TableDesc {
 
     /// Makes the table REGIONAL BY ROW on the column at `column`, or brings its key and its
     /// partitions up to date. A region keeps its partition, and so the keys of its index entries.
-    pub fn partition_by_region(&mut self, column: usize, regions: &Regions, ty: &EnumDesc) {
+    pub fn partition_by_region(&mut self, column: usize, regions: &Regions, ty: &TypeDesc) {
         let mut key = self.declared_key().to_vec();
         let is_implicit = key.first().is_none_or(|first| first.column != column);
         if is_implicit {
@@ -245,12 +245,12 @@ impl CatalogData {
     }
 
     /// Returns the region type of a database.
-    pub fn region_type(&self, database: u64) -> Option<&Arc<EnumDesc>> {
-        self.enums(database).find(|it| it.is_region_type)
+    pub fn region_type(&self, database: u64) -> Option<&Arc<TypeDesc>> {
+        self.types(database).find(|it| it.is_region_type)
     }
 
     /// Returns the regions and the region type of a database, and fails if it has none.
-    pub fn require_regions(&self, database: u64) -> Result<(&Regions, &Arc<EnumDesc>)> {
+    pub fn require_regions(&self, database: u64) -> Result<(&Regions, &Arc<TypeDesc>)> {
         let name = || self.database_by_id(database).map_or("", |it| &it.name);
         self.regions(database)
             .zip(self.region_type(database))

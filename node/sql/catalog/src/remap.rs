@@ -15,7 +15,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 use super::acl::{Acl, DatabaseAccess, DefaultGrant};
 use super::comment::{TableComment, TablePart};
 use super::elements::{Check, Elements, ForeignKey, IndexKeyPart, SecondaryIndex};
-use super::enums::{EnumDesc, EnumValue};
+use super::enums::{EnumValue, TypeDesc};
 use super::extension::{Extension, Extensions};
 use super::partition::{Partition, Partitioning};
 use super::policy::{Policy, RowSecurity};
@@ -46,7 +46,7 @@ impl Descriptor {
             Self::Table(it) => {
                 it.elements.oids().chain(it.policies().iter().map(|it| it.oid)).collect()
             }
-            Self::Enum(it) => {
+            Self::Type(it) => {
                 let checks = it.domain.iter().flat_map(|it| &it.checks).map(|it| it.oid);
                 let relation = it.composite.iter().map(|it| it.relation_oid);
                 it.values.iter().map(|value| value.oid).chain(checks).chain(relation).collect()
@@ -77,7 +77,7 @@ impl IdMap {
             Descriptor::Schema(it) => Descriptor::Schema(self.stored_schema(owned(it))?.into()),
             Descriptor::Table(it) => Descriptor::Table(self.table(owned(it))?.into()),
             Descriptor::Sequence(it) => Descriptor::Sequence(self.sequence(owned(it))?.into()),
-            Descriptor::Enum(it) => Descriptor::Enum(self.enum_type(owned(it))?.into()),
+            Descriptor::Type(it) => Descriptor::Type(self.enum_type(owned(it))?.into()),
             Descriptor::Role(it) => Descriptor::Role(self.role(owned(it))?.into()),
             Descriptor::Lock(_) | Descriptor::Reservation(_) => {
                 return Err(SqlError::internal("only objects can be restored"));
@@ -201,8 +201,8 @@ impl IdMap {
         Ok(SchemaDesc { id: self.schema(id)?, database: self.id(database)?, acl, ..schema })
     }
 
-    fn enum_type(&self, ty: EnumDesc) -> Result<EnumDesc> {
-        let EnumDesc {
+    fn enum_type(&self, ty: TypeDesc) -> Result<TypeDesc> {
+        let TypeDesc {
             id,
             database,
             schema,
@@ -216,7 +216,7 @@ impl IdMap {
         } = ty;
         let value =
             |EnumValue { oid, label, key }| Ok(EnumValue { oid: self.oid(oid)?, label, key });
-        Ok(EnumDesc {
+        Ok(TypeDesc {
             id: self.id(id)?,
             database: self.id(database)?,
             schema: self.schema(schema)?,

@@ -153,7 +153,7 @@ impl CatalogData {
                 }
             },
             Object::Type(id) => {
-                let it = self.enum_by_id(id)?;
+                let it = self.type_by_id(id)?;
                 (ObjectKind::Type, it.name.as_str(), it.database, it.schema, &it.acl)
             }
         };
@@ -166,7 +166,7 @@ impl CatalogData {
 
     /// Returns the relation or type with an id.
     pub fn schema_object(&self, id: u64) -> Object {
-        self.enum_by_id(id).map_or(Object::Relation(id), |_| Object::Type(id))
+        self.type_by_id(id).map_or(Object::Relation(id), |_| Object::Type(id))
     }
 
     /// Lists a database, its schemas, its relations and its types.
@@ -178,7 +178,7 @@ impl CatalogData {
             .into_iter()
             .chain(schemas)
             .chain(relations.map(Object::Relation))
-            .chain(self.enums(database).map(|it| Object::Type(it.id)))
+            .chain(self.types(database).map(|it| Object::Type(it.id)))
     }
 
     /// Returns the name of an object's owner.

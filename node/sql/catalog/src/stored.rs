@@ -16,7 +16,7 @@ use super::desc::{
     ColumnDesc, DatabaseDesc, DescState, DroppedSpan, IdentityKind, IndexDesc, KeyColumn, TableDesc,
 };
 use super::elements::{Elements, Rewrite};
-use super::enums::EnumDesc;
+use super::enums::TypeDesc;
 use super::extension::Extensions;
 use super::lock::SchemaLock;
 use super::reserved_names::Reservation;
@@ -55,7 +55,7 @@ struct WireDescriptor {
     schema: Option<SchemaDesc>,
     /// Written from `Version::MIGRATIONS` on.
     #[prost(message, optional, tag = "10")]
-    user_type: Option<EnumDesc>,
+    user_type: Option<TypeDesc>,
     /// Written from `Version::BACKUPS` on.
     #[prost(message, optional, tag = "11")]
     reservation: Option<Reservation>,
@@ -296,7 +296,7 @@ pub enum Descriptor {
     /// A schema descriptor.
     Schema(Arc<SchemaDesc>),
     /// An enum descriptor.
-    Enum(Arc<EnumDesc>),
+    Type(Arc<TypeDesc>),
     /// The record of a transaction's lock.
     Lock(Arc<SchemaLock>),
     /// The names that a restore has reserved.
@@ -321,7 +321,7 @@ impl Descriptor {
             return Ok(Self::Lock(Arc::new(lock)));
         }
         if let Some(ty) = wire.user_type {
-            return Ok(Self::Enum(Arc::new(ty)));
+            return Ok(Self::Type(Arc::new(ty)));
         }
         if let Some(reservation) = wire.reservation {
             return Ok(Self::Reservation(Arc::new(reservation)));
@@ -488,7 +488,7 @@ impl SchemaDesc {
     }
 }
 
-impl EnumDesc {
+impl TypeDesc {
     /// Encodes the descriptor for storage, which needs `Version::MIGRATIONS`.
     #[must_use]
     pub fn encode_descriptor(&self) -> Bytes {

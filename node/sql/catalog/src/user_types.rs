@@ -7,64 +7,64 @@ use crdb_value::enums::EnumCatalog;
 use crdb_value::names::quote_ident;
 use crdb_value::{Fields, Result, SqlError, SqlType, TypeSpec};
 
-use super::enums::{EnumDesc, duplicate_type};
+use super::enums::{TypeDesc, duplicate_type};
 use super::type_forms::{DeclaredType, DomainCheck, DomainDesc};
 use super::{CatalogData, Object, Resolved, SearchPath, duplicate_relation};
 
 impl CatalogData {
-    pub fn enum_by_id(&self, id: u64) -> Option<&Arc<EnumDesc>> {
-        self.enums.get(&id)
+    pub fn type_by_id(&self, id: u64) -> Option<&Arc<TypeDesc>> {
+        self.types.get(&id)
     }
 
-    /// Finds an enum by its OID or that of its array type.
-    pub fn enum_by_oid(&self, oid: u32) -> Option<&Arc<EnumDesc>> {
-        self.enum_by_id((oid & !1).into())
+    /// Finds a user's type by its OID or that of its array type.
+    pub fn type_by_oid(&self, oid: u32) -> Option<&Arc<TypeDesc>> {
+        self.type_by_id((oid & !1).into())
     }
 
-    /// Returns the enum of a type's values or elements.
-    pub fn enum_of(&self, ty: SqlType) -> Option<&Arc<EnumDesc>> {
-        self.enum_by_oid(ty.enum_type()?.oid())
+    /// Returns the descriptor of a user's type, or of the elements of an array of one.
+    pub fn type_desc(&self, ty: SqlType) -> Option<&Arc<TypeDesc>> {
+        self.type_by_oid(ty.enum_type()?.oid())
     }
 
-    /// Finds an enum by schema and name.
-    pub fn resolve_enum(&self, schema: u64, name: &str) -> Option<Resolved<&EnumDesc>> {
-        self.enum_named(schema, name).map(|it| Resolved::new(Object::Type(it.id), &**it))
+    /// Finds a user's type by schema and name.
+    pub fn resolve_type(&self, schema: u64, name: &str) -> Option<Resolved<&TypeDesc>> {
+        self.type_named(schema, name).map(|it| Resolved::new(Object::Type(it.id), &**it))
     }
 
-    fn enum_named(&self, schema: u64, name: &str) -> Option<&Arc<EnumDesc>> {
-        self.enums.get(self.enum_names.get(&(schema, name.into()))?)
+    fn type_named(&self, schema: u64, name: &str) -> Option<&Arc<TypeDesc>> {
+        self.types.get(self.type_names.get(&(schema, name.into()))?)
     }
 
     /// Fails if an enum has the name of a new table or view. In PostgreSQL those are types too.
     pub fn check_no_type(&self, schema: u64, name: &str) -> Result<()> {
         let hint = "A relation has an associated type of the same name, so you must use a name \
                     that doesn't conflict with any existing type.";
-        match self.enum_named(schema, name) {
+        match self.type_named(schema, name) {
             Some(ty) if ty.composite.is_some() => Err(duplicate_relation(name)),
             Some(_) => Err(duplicate_type(name).with_hint(hint)),
             None => Ok(()),
         }
     }
 
-    /// Lists the enums of a database, oldest first.
-    pub fn enums(&self, database: u64) -> impl Iterator<Item = &Arc<EnumDesc>> {
-        self.enums.values().filter(move |it| it.database == database)
+    /// Lists the user's types of a database, oldest first.
+    pub fn types(&self, database: u64) -> impl Iterator<Item = &Arc<TypeDesc>> {
+        self.types.values().filter(move |it| it.database == database)
     }
 
     /// Finds an enum in a schema by its name, or its array type by that name after an underscore.
     pub fn user_type(&self, schema: u64, name: &str) -> Option<SqlType> {
-        let array = || self.enum_named(schema, name.strip_prefix('_')?)?.ty().array_of();
-        self.enum_named(schema, name).map(|it| it.ty()).or_else(array)
+        let array = || self.type_named(schema, name.strip_prefix('_')?)?.ty().array_of();
+        self.type_named(schema, name).map(|it| it.ty()).or_else(array)
     }
 
     /// Returns the type with an OID or, for a domain, its base type.
-    pub fn type_by_oid(&self, oid: u32) -> Option<SqlType> {
+    pub fn sql_type_by_oid(&self, oid: u32) -> Option<SqlType> {
         self.declared_spec(DeclaredType { oid, typmod: -1 }).map(|it| it.ty)
     }
 
     /// Fails if a parameter cannot be declared with a type. Nothing would check its domain.
     pub fn check_parameter_type(&self, oid: u32) -> Result<()> {
-        if self.enum_by_oid(oid).is_none_or(|it| it.domain.is_none()) {
+        if self.type_by_oid(oid).is_none_or(|it| it.domain.is_none()) {
             return Ok(());
         }
         Err(SqlError::unsupported("declaring a parameter with a domain")
@@ -73,7 +73,7 @@ impl CatalogData {
 
     /// Resolves a declared type. There are no arrays of domains over arrays.
     pub fn declared_spec(&self, DeclaredType { oid, typmod }: DeclaredType) -> Option<TypeSpec> {
-        let Some(ty) = self.enum_by_oid(oid) else {
+        let Some(ty) = self.type_by_oid(oid) else {
             return SqlType::from_oid(oid).map(|ty| TypeSpec::new(ty, typmod));
         };
         let Some(domain) = &ty.domain else { return Some(TypeSpec::plain(ty.type_with_oid(oid))) };
@@ -83,20 +83,20 @@ impl CatalogData {
     }
 
     /// Returns the user's type that a column is declared with, or that of its elements.
-    pub fn declared_type(&self, column: TypeSpec) -> Option<&Arc<EnumDesc>> {
-        self.enum_by_oid(column.declared().0)
+    pub fn declared_type(&self, column: TypeSpec) -> Option<&Arc<TypeDesc>> {
+        self.type_by_oid(column.declared().0)
     }
 
     /// Returns the definition of the domain that a column is declared with. An array has none.
     pub fn domain_of(&self, column: TypeSpec) -> Option<&DomainDesc> {
-        self.enum_by_id(column.domain.into())?.domain.as_ref()
+        self.type_by_id(column.domain.into())?.domain.as_ref()
     }
 
     /// Returns the types with these ids, and all that they use directly or not.
     pub fn with_used_types(&self, ids: impl IntoIterator<Item = u64>) -> BTreeSet<u64> {
         let (mut open, mut found) = (Vec::from_iter(ids), BTreeSet::new());
         while let Some(id) = open.pop() {
-            if let Some(ty) = self.enum_by_id(id).filter(|_| found.insert(id)) {
+            if let Some(ty) = self.type_by_id(id).filter(|_| found.insert(id)) {
                 open.extend(ty.used_types());
             }
         }
@@ -107,12 +107,12 @@ impl CatalogData {
     /// user of another.
     pub fn with_dependent_types<'a>(
         &'a self,
-        ty: &'a EnumDesc,
-        follows: impl Fn(&EnumDesc, u64) -> bool,
-    ) -> Vec<&'a EnumDesc> {
+        ty: &'a TypeDesc,
+        follows: impl Fn(&TypeDesc, u64) -> bool,
+    ) -> Vec<&'a TypeDesc> {
         let (mut found, mut seen, mut at) = (vec![ty], BTreeSet::from([ty.id]), 0);
         while let Some(id) = found.get(at).map(|it| it.id) {
-            let users = self.enums(ty.database).filter(|it| it.used_types().any(|it| it == id));
+            let users = self.types(ty.database).filter(|it| it.used_types().any(|it| it == id));
             found.extend(users.filter(|it| follows(it, id) && seen.insert(it.id)).map(Arc::as_ref));
             at += 1;
         }
@@ -120,22 +120,22 @@ impl CatalogData {
     }
 
     /// Lists a type and the domains that are based on it, directly or not.
-    pub fn with_derived_domains<'a>(&'a self, ty: &'a EnumDesc) -> Vec<&'a EnumDesc> {
+    pub fn with_derived_domains<'a>(&'a self, ty: &'a TypeDesc) -> Vec<&'a TypeDesc> {
         self.with_dependent_types(ty, |user, used| {
             user.domain.as_ref().is_some_and(|it| it.base.user_type() == Some(used))
         })
     }
 
     /// Finds the composite type with an OID in `pg_class`.
-    pub fn composite_by_relation(&self, oid: u32) -> Option<&Arc<EnumDesc>> {
-        self.enums
+    pub fn composite_by_relation(&self, oid: u32) -> Option<&Arc<TypeDesc>> {
+        self.types
             .values()
             .find(|it| it.composite.as_ref().is_some_and(|it| it.relation_oid == oid))
     }
 
     /// Finds a constraint of a domain by its OID.
     pub fn domain_check(&self, oid: u32) -> Option<&DomainCheck> {
-        self.enums
+        self.types
             .values()
             .flat_map(|it| &it.domain)
             .flat_map(|it| &it.checks)
@@ -143,9 +143,9 @@ impl CatalogData {
     }
 
     /// Returns what is needed to read the literals of a type.
-    pub fn input_catalog(&self, ty: &EnumDesc) -> Arc<dyn EnumCatalog> {
+    pub fn input_catalog(&self, ty: &TypeDesc) -> Arc<dyn EnumCatalog> {
         let ids = self.with_used_types([ty.id]);
-        let types = ids.into_iter().filter_map(|id| self.enum_by_id(id));
+        let types = ids.into_iter().filter_map(|id| self.type_by_id(id));
         let types = types.map(|it| (it.oid(), (Arc::clone(it), self.composite_fields(it.oid()))));
         Arc::new(InputCatalog(types.collect()))
     }
@@ -153,7 +153,7 @@ impl CatalogData {
 
 /// Some types by OID, each with its fields if it is composite.
 #[derive(Debug)]
-struct InputCatalog(BTreeMap<u32, (Arc<EnumDesc>, Option<Fields>)>);
+struct InputCatalog(BTreeMap<u32, (Arc<TypeDesc>, Option<Fields>)>);
 
 impl EnumCatalog for InputCatalog {
     fn enum_key(&self, ty: u32, label: &str) -> Option<&[u8]> {
@@ -171,15 +171,15 @@ impl EnumCatalog for InputCatalog {
 
 impl EnumCatalog for CatalogData {
     fn enum_key(&self, ty: u32, label: &str) -> Option<&[u8]> {
-        self.enum_by_oid(ty)?.enum_key(ty, label)
+        self.type_by_oid(ty)?.enum_key(ty, label)
     }
 
     fn enum_label(&self, ty: u32, key: &[u8]) -> Option<&str> {
-        self.enum_by_oid(ty)?.label(key)
+        self.type_by_oid(ty)?.label(key)
     }
 
     fn composite_fields(&self, ty: u32) -> Option<Fields> {
-        let attributes = self.enum_by_id(ty.into())?.composite.as_ref()?.attributes.iter();
+        let attributes = self.type_by_id(ty.into())?.composite.as_ref()?.attributes.iter();
         attributes.map(|it| Some((it.name.clone(), self.declared_spec(it.ty)?))).collect()
     }
 }
@@ -198,14 +198,14 @@ impl SearchPath {
     }
 
     /// Whether the name of an enum leads to it without a schema.
-    pub fn finds_type(&self, catalog: &CatalogData, ty: &EnumDesc) -> bool {
+    pub fn finds_type(&self, catalog: &CatalogData, ty: &TypeDesc) -> bool {
         SqlType::from_name(&ty.name).is_none()
             && self.user_type(catalog, &[&ty.name]) == Some(ty.ty())
     }
 
     /// Formats the name of an enum or its array type, with the schema unless the search finds it.
     pub fn type_text(&self, catalog: &CatalogData, oid: u32) -> Option<String> {
-        let ty = catalog.enum_by_oid(oid)?;
+        let ty = catalog.type_by_oid(oid)?;
         let name = match self.finds_type(catalog, ty) {
             true => quote_ident(&ty.name),
             false => self.qualified_text(catalog, ty.schema, &ty.name),

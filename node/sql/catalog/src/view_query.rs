@@ -44,7 +44,7 @@ impl Resolver<'_> {
         let Self { catalog, .. } = self;
         let table = catalog.table_by_id(reference.id).map(|it| (it.schema, &it.name));
         let sequence = || catalog.sequence_by_id(reference.id).map(|it| (it.schema(), &it.name));
-        let ty = || catalog.enum_by_id(reference.id).map(|it| (it.schema, &it.name));
+        let ty = || catalog.type_by_id(reference.id).map(|it| (it.schema, &it.name));
         table.or_else(sequence).or_else(ty).map(|(schema, name)| self.qualified(schema, name))
     }
 
@@ -52,7 +52,7 @@ impl Resolver<'_> {
         if reference.kind() == ReferenceKind::Regclass {
             return self.name(reference).map(|name| name.to_string());
         }
-        let ty = self.catalog.enum_by_id(reference.id)?;
+        let ty = self.catalog.type_by_id(reference.id)?;
         let label = |key: &Vec<u8>| ty.label(key).map_or(Datum::Null, Datum::text);
         let mut labels: Vec<Datum> = reference.keys.iter().map(label).collect();
         let value = match reference.kind() {

@@ -89,9 +89,30 @@ pub(crate) const INTERVAL_FIELDS: [&str; 6] = ["year", "month", "day", "hour", "
 
 /// The first words of the type names that belong to the grammar, so that no schema can hide them.
 pub const TYPE_KEYWORDS: [&str; 24] = [
-    "bigint", "bit", "blob", "boolean", "bytes", "char", "character", "dec", "decimal", "double",
-    "float", "int", "int64", "integer", "interval", "national", "nchar", "numeric", "real",
-    "smallint", "string", "time", "timestamp", "varchar",
+    "bigint",
+    "bit",
+    "blob",
+    "boolean",
+    "bytes",
+    "char",
+    "character",
+    "dec",
+    "decimal",
+    "double",
+    "float",
+    "int",
+    "int64",
+    "integer",
+    "interval",
+    "national",
+    "nchar",
+    "numeric",
+    "real",
+    "smallint",
+    "string",
+    "time",
+    "timestamp",
+    "varchar",
 ];
 
 /// The length of the longest reserved word.

@@ -127,7 +127,7 @@ impl ChangedNames {
             names.objects.insert(match descriptor {
                 Descriptor::Table(it) => name(it.schema, &it.name),
                 Descriptor::Sequence(it) => name(it.schema(), &it.name),
-                Descriptor::Enum(it) => name(it.schema, &it.name),
+                Descriptor::Type(it) => name(it.schema, &it.name),
                 Descriptor::Database(it) => quote_ident(&it.name),
                 Descriptor::Schema(it) => catalog.full_schema_name(it.database, &it.name),
                 Descriptor::Role(it) => {

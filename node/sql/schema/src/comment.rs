@@ -1,7 +1,7 @@
 //! COMMENT ON.
 
 use crdb_settings::Version;
-use crdb_sql_catalog::{EnumDesc, SchemaDesc, SequenceDesc};
+use crdb_sql_catalog::{SchemaDesc, SequenceDesc, TypeDesc};
 use crdb_sql_plan::analyze::{Commented, TypePart, commented};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast;
@@ -9,7 +9,7 @@ use crdb_value::Result;
 
 use super::SchemaChanger;
 
-fn comment_of(ty: &mut EnumDesc, part: TypePart) -> Option<&mut Option<String>> {
+fn comment_of(ty: &mut TypeDesc, part: TypePart) -> Option<&mut Option<String>> {
     Some(match part {
         TypePart::Whole => &mut ty.comment,
         TypePart::Check(at) => &mut ty.domain.as_mut()?.checks.get_mut(at)?.comment,
@@ -40,7 +40,7 @@ impl SchemaChanger {
                 Commented::Type(it, part) => {
                     let mut ty = it.clone();
                     comment_of(&mut ty, part).into_iter().for_each(|it| it.clone_from(&text));
-                    edits.change.put_enum(&ty);
+                    edits.change.put_type(&ty);
                 }
                 Commented::Extension(database, name) => edits.edit_database(database, |database| {
                     let mut all = database.installed_extensions_mut().iter_mut();

@@ -79,8 +79,8 @@ impl TxnChanger<'_> {
     fn renames_label(&self) -> bool {
         let state = self.txn.state.lock();
         state.staged().draft.written().any(|descriptor| {
-            let Descriptor::Enum(new) = descriptor else { return false };
-            let old = state.published.as_ref().and_then(|it| it.enum_by_id(new.id));
+            let Descriptor::Type(new) = descriptor else { return false };
+            let old = state.published.as_ref().and_then(|it| it.type_by_id(new.id));
             old.is_some_and(|old| old.values.iter().any(|it| !new.values.contains(it)))
         })
     }

@@ -107,7 +107,7 @@ impl SchemaChanger {
                 .tables(database.id)
                 .for_each(|table| edits.edit(table).state = DescState::Dropping);
             snapshot.views(database.id).for_each(|view| edits.remove_view(view));
-            snapshot.enums(database.id).for_each(|ty| edits.change.remove_enum(ty));
+            snapshot.types(database.id).for_each(|ty| edits.change.remove_type(ty));
             edits.drop_sequences(&sequences, true)?;
             for schema in snapshot.schemas(database.id).filter(|it| !it.is_initial()) {
                 edits.change.writes.push((layout::descriptor_key(schema.id), None));

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crdb_sql_catalog::type_forms::DomainDesc;
 use crdb_sql_catalog::{
-    CatalogData, ColumnDesc, EnumDesc, Partitioning, TableDesc, dependents_error,
+    CatalogData, ColumnDesc, Partitioning, TableDesc, TypeDesc, dependents_error,
 };
-use crdb_sql_plan::analyze::{named_enums, with_renamed_labels, with_renamed_types};
+use crdb_sql_plan::analyze::{named_types, with_renamed_labels, with_renamed_types};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::names::quote_ident;
 use crdb_value::{Result, SqlError, TypeSpec};
@@ -29,24 +29,24 @@ pub(super) fn expressions(
 }
 
 /// Whether a stored expression names an enum.
-fn names(catalog: &CatalogData, sql: &str, ty: &EnumDesc) -> bool {
-    named_enums(catalog, ty.database, sql).iter().any(|it| it.id == ty.id)
+fn names(catalog: &CatalogData, sql: &str, ty: &TypeDesc) -> bool {
+    named_types(catalog, ty.database, sql).iter().any(|it| it.id == ty.id)
 }
 
-fn uses(catalog: &CatalogData, table: &TableDesc, ty: &EnumDesc) -> bool {
+fn uses(catalog: &CatalogData, table: &TableDesc, ty: &TypeDesc) -> bool {
     table.columns.iter().any(|it| ty.is_type_of(it.spec))
         || expressions(&mut table.clone()).any(|(sql, _)| names(catalog, sql, ty))
 }
 
 /// Whether a column has the type of an enum, or is computed with it.
-fn depends_on(catalog: &CatalogData, column: &ColumnDesc, ty: &EnumDesc) -> bool {
+fn depends_on(catalog: &CatalogData, column: &ColumnDesc, ty: &TypeDesc) -> bool {
     ty.is_type_of(column.spec) || column.generated.iter().any(|sql| names(catalog, sql, ty))
 }
 
 /// Lists the columns of tables that cannot exist without a type, or without a domain over it.
 pub fn dependent_columns<'c>(
     catalog: &'c CatalogData,
-    ty: &'c EnumDesc,
+    ty: &'c TypeDesc,
 ) -> impl Iterator<Item = (&'c TableDesc, &'c ColumnDesc)> {
     // A materialized view goes as a whole, with what its query uses.
     let tables = catalog.tables(ty.database).filter(|it| !it.is_materialized());
@@ -59,7 +59,7 @@ pub fn dependent_columns<'c>(
 impl<'a> TableEdits<'a> {
     /// Lists the remaining tables that use an enum, oldest first. The change waits for their jobs,
     /// which may hold copies of their descriptors.
-    pub(super) fn tables_using(&mut self, ty: &EnumDesc) -> Vec<&'a Arc<TableDesc>> {
+    pub(super) fn tables_using(&mut self, ty: &TypeDesc) -> Vec<&'a Arc<TableDesc>> {
         let snapshot = self.snapshot;
         let tables = snapshot.tables(ty.database).filter(|it| !self.is_dropped(it));
         let mut tables: Vec<_> = tables.filter(|it| uses(snapshot, it, ty)).collect();
@@ -96,8 +96,8 @@ impl<'a> TableEdits<'a> {
 
     /// Fails if the labels of an enum can be in a text that [`Self::follow_labels`] does not
     /// rewrite: the expression of a domain, or the literal of a composite type.
-    pub(super) fn refuse_unknown_labels(&self, ty: &EnumDesc) -> Result<()> {
-        let has_text = |it: &&EnumDesc| {
+    pub(super) fn refuse_unknown_labels(&self, ty: &TypeDesc) -> Result<()> {
+        let has_text = |it: &&TypeDesc| {
             it.composite.is_some() || it.domain.as_ref().is_some_and(|it| it.sql().next().is_some())
         };
         let Some(user) =
@@ -112,7 +112,7 @@ impl<'a> TableEdits<'a> {
     }
 
     /// Gives the literals in stored expressions and partitions the labels of `new`.
-    pub(super) fn follow_labels(&mut self, info: &SessionInfo, new: &EnumDesc) -> Result<()> {
+    pub(super) fn follow_labels(&mut self, info: &SessionInfo, new: &TypeDesc) -> Result<()> {
         let snapshot = self.snapshot;
         self.tables_using(new).into_iter().try_for_each(|table| {
             let partitioning = Partitioning::with_labels(table, new);
@@ -126,7 +126,7 @@ impl<'a> TableEdits<'a> {
     }
 
     /// Gives the columns of an enum, also those of views, the name of `new`.
-    pub(super) fn follow_column_types(&mut self, new: &EnumDesc) {
+    pub(super) fn follow_column_types(&mut self, new: &TypeDesc) {
         let views = self.snapshot.views(new.database);
         for table in self.tables_using(new).into_iter().chain(views) {
             if table.columns.iter().any(|it| new.is_used_by(it.spec.ty)) {
@@ -143,21 +143,21 @@ impl<'a> TableEdits<'a> {
     pub(super) fn follow_type_names(
         &mut self,
         database: u64,
-        rename: &dyn Fn(&EnumDesc) -> Option<[String; 2]>,
+        rename: &dyn Fn(&TypeDesc) -> Option<[String; 2]>,
     ) -> Result<()> {
         let snapshot = self.snapshot;
-        if snapshot.enums(database).any(|it| rename(it).is_some()) {
+        if snapshot.types(database).any(|it| rename(it).is_some()) {
             self.wait_for_alterations(database);
         }
-        for old in snapshot.enums(database).filter(|it| it.domain.is_some()) {
-            let mut new = EnumDesc::clone(old);
+        for old in snapshot.types(database).filter(|it| it.domain.is_some()) {
+            let mut new = TypeDesc::clone(old);
             for sql in new.domain.iter_mut().flat_map(DomainDesc::sql_mut) {
                 if let Some(renamed) = with_renamed_types(snapshot, database, sql, rename)? {
                     *sql = renamed;
                 }
             }
             if new != **old {
-                self.change.put_enum(&new);
+                self.change.put_type(&new);
             }
         }
         snapshot.tables(database).try_for_each(|table| {
@@ -171,7 +171,7 @@ impl<'a> TableEdits<'a> {
     /// column or an index uses it and, without `cascade`, if anything does.
     pub(super) fn drop_uses_in_tables(
         &mut self,
-        ty: &EnumDesc,
+        ty: &TypeDesc,
         object: &str,
         cascade: bool,
     ) -> Result<()> {

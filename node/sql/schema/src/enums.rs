@@ -7,7 +7,7 @@ use crdb_keys::layout;
 use crdb_settings::Version;
 use crdb_sql_catalog::acl::{CREATE, ObjectKind};
 use crdb_sql_catalog::enums::EnumValue;
-use crdb_sql_catalog::{Access, CatalogData, EnumDesc, Rights, dependents_error, duplicate_type};
+use crdb_sql_catalog::{Access, CatalogData, Rights, TypeDesc, dependents_error, duplicate_type};
 use crdb_sql_plan::analyze::{display_name, find_domain, new_name, undefined_type};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::{self, LabelPlace, TypeAction, TypeStatement};
@@ -23,8 +23,8 @@ use super::views::unless_missing;
 const LABEL_BYTES: usize = 63;
 
 impl Change {
-    /// Allocates the id of a new enum, and the OID of its array type.
-    pub fn take_enum_id(&mut self) -> u64 {
+    /// Allocates the id of a new type, and the OID of its array type.
+    pub fn take_type_id(&mut self) -> u64 {
         loop {
             let id = self.take_id();
             if id >= FIRST_ENUM_OID.into() && id.is_multiple_of(2) {
@@ -34,11 +34,11 @@ impl Change {
         }
     }
 
-    pub(super) fn remove_enum(&mut self, ty: &EnumDesc) {
+    pub(super) fn remove_type(&mut self, ty: &TypeDesc) {
         self.writes.push((layout::descriptor_key(ty.id), None));
     }
 
-    pub(super) fn put_enum(&mut self, ty: &EnumDesc) {
+    pub(super) fn put_type(&mut self, ty: &TypeDesc) {
         self.writes.push((layout::descriptor_key(ty.id), Some(ty.encode_descriptor())));
     }
 }
@@ -51,7 +51,7 @@ pub(super) fn check_label(label: &str) -> Result<()> {
         .with_detail(format!("Labels must be {LABEL_BYTES} bytes or less.")))
 }
 
-fn position(ty: &EnumDesc, label: &str) -> Result<usize> {
+fn position(ty: &TypeDesc, label: &str) -> Result<usize> {
     ty.position(label).ok_or_else(|| {
         let message = format!("\"{label}\" is not an existing enum label");
         SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
@@ -65,7 +65,7 @@ fn duplicate_label(label: &str) -> SqlError {
 /// Whether a new type cannot have this name. In PostgreSQL every table is also a type.
 fn is_taken(catalog: &CatalogData, schema: u64, name: &str) -> bool {
     let table = catalog.relation_id(schema, name).and_then(|id| catalog.table_by_id(id));
-    catalog.resolve_enum(schema, name).is_some() || table.is_some()
+    catalog.resolve_type(schema, name).is_some() || table.is_some()
 }
 
 /// Fails in `postgresql15` for the name of a type that is also an alias, such as `string`. Without
@@ -145,7 +145,7 @@ impl SchemaChanger {
         edits: &mut TableEdits<'_>,
         (info, rights): (&SessionInfo, &Rights),
         (name, if_not_exists): (&ast::ObjectName, bool),
-        define: impl FnOnce(&mut TableEdits<'_>, &mut EnumDesc) -> Result<()>,
+        define: impl FnOnce(&mut TableEdits<'_>, &mut TypeDesc) -> Result<()>,
     ) -> Result<()> {
         let snapshot = edits.snapshot;
         let name =
@@ -159,16 +159,16 @@ impl SchemaChanger {
         }
         check_not_alias(info, &name.name)?;
         let owner = rights.role()?;
-        let mut ty = EnumDesc {
-            id: edits.change.take_enum_id(),
+        let mut ty = TypeDesc {
+            id: edits.change.take_type_id(),
             acl: self.new_acl(snapshot, name.schema, ObjectKind::Type, owner)?,
             database: name.database,
             schema: name.schema,
             name: name.name,
-            ..EnumDesc::default()
+            ..TypeDesc::default()
         };
         define(edits, &mut ty)?;
-        edits.change.put_enum(&ty);
+        edits.change.put_type(&ty);
         Ok(())
     }
 }
@@ -177,7 +177,7 @@ impl TableEdits<'_> {
     fn add_labels(
         &mut self,
         info: &SessionInfo,
-        ty: &mut EnumDesc,
+        ty: &mut TypeDesc,
         labels: &[String],
     ) -> Result<()> {
         let mut seen = BTreeSet::new();
@@ -198,7 +198,7 @@ impl TableEdits<'_> {
     fn add_value(
         &mut self,
         info: &SessionInfo,
-        ty: &mut EnumDesc,
+        ty: &mut TypeDesc,
         at: usize,
         label: &str,
     ) -> Result<()> {
@@ -215,7 +215,7 @@ impl TableEdits<'_> {
         Ok(())
     }
 
-    fn check_not_region_type(ty: &EnumDesc) -> Result<()> {
+    fn check_not_region_type(ty: &TypeDesc) -> Result<()> {
         if !ty.is_region_type {
             return Ok(());
         }
@@ -228,7 +228,7 @@ impl TableEdits<'_> {
     fn alter_enum(
         &mut self,
         info: &SessionInfo,
-        old: &EnumDesc,
+        old: &TypeDesc,
         action: &TypeAction,
     ) -> Result<()> {
         Self::check_not_region_type(old)?;
@@ -264,15 +264,15 @@ impl TableEdits<'_> {
             TypeAction::Rename(name) => {
                 check_not_alias(info, &name.value)?;
                 new.name.clone_from(&name.value);
-                self.move_enum(&new)?;
+                self.follow_moved_type(&new)?;
             }
         }
-        self.change.put_enum(&new);
+        self.change.put_type(&new);
         Ok(())
     }
 
-    /// Adapts the tables of its database to the new name or schema of an enum.
-    pub(super) fn move_enum(&mut self, new: &EnumDesc) -> Result<()> {
+    /// Adapts the tables of its database to the new name or schema of a type.
+    pub(super) fn follow_moved_type(&mut self, new: &TypeDesc) -> Result<()> {
         Self::check_not_region_type(new)?;
         if is_taken(self.snapshot, new.schema, &new.name) {
             return Err(duplicate_type(&new.name));
@@ -311,7 +311,7 @@ impl TableEdits<'_> {
     }
 
     /// Drops types, which may use each other. With `cascade`, also drops the domains over them.
-    pub(super) fn drop_together(&mut self, types: &[&EnumDesc], cascade: bool) -> Result<()> {
+    pub(super) fn drop_together(&mut self, types: &[&TypeDesc], cascade: bool) -> Result<()> {
         let snapshot = self.snapshot;
         let mut all = BTreeMap::from_iter(types.iter().map(|it| (it.id, *it)));
         for derived in
@@ -322,7 +322,7 @@ impl TableEdits<'_> {
             }
         }
         for ty in all.values() {
-            let mut staying = snapshot.enums(ty.database).filter(|it| !all.contains_key(&it.id));
+            let mut staying = snapshot.types(ty.database).filter(|it| !all.contains_key(&it.id));
             let Some(user) = staying.find(|it| it.used_types().any(|id| id == ty.id)) else {
                 continue;
             };
@@ -335,11 +335,11 @@ impl TableEdits<'_> {
                 false => dependents_error(&object, &[line]),
             });
         }
-        all.values().try_for_each(|ty| self.drop_enum(ty, cascade))
+        all.values().try_for_each(|ty| self.drop_type(ty, cascade))
     }
 
     /// Drops one type. Without `cascade`, fails if a table or view that stays uses it.
-    fn drop_enum(&mut self, ty: &EnumDesc, cascade: bool) -> Result<()> {
+    fn drop_type(&mut self, ty: &TypeDesc, cascade: bool) -> Result<()> {
         if self.snapshot.regions(ty.database).is_some() {
             Self::check_not_region_type(ty)?;
         }
@@ -350,7 +350,7 @@ impl TableEdits<'_> {
         }
         self.drop_uses_in_tables(ty, &object, cascade)?;
         self.drop_views_of(ty.id, &object, cascade)?;
-        self.change.remove_enum(ty);
+        self.change.remove_type(ty);
         Ok(())
     }
 }

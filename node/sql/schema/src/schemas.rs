@@ -63,7 +63,7 @@ fn contents(info: &SessionInfo, catalog: &CatalogData, schema: &SchemaDesc) -> V
     let tables = tables
         .filter(|it| it.schema == schema.id)
         .map(|it| (it.id, format!("{} {}", it.noun(), text(&it.name))));
-    let types = catalog.enums(schema.database).filter(|it| it.schema == schema.id);
+    let types = catalog.types(schema.database).filter(|it| it.schema == schema.id);
     let types = types.filter_map(|it| {
         Some((it.id, format!("type {}", info.env.path.type_text(catalog, it.oid())?)))
     });
@@ -149,7 +149,7 @@ impl TableEdits<'_> {
                 self.drop_views_of(relation.id, &relation.described(), true)?;
             }
             self.drop_relations(&tables, &Vec::from_iter(sequences.map(|it| &**it)))?;
-            let types = snapshot.enums(database).filter(|it| is_dropped(it.schema));
+            let types = snapshot.types(database).filter(|it| is_dropped(it.schema));
             self.drop_together(&Vec::from_iter(types.map(Arc::as_ref)), true)?;
             let stored = schemas.iter().filter(|it| !it.is_initial());
             self.change.writes.extend(stored.map(|it| (layout::descriptor_key(it.id), None)));

@@ -3,7 +3,7 @@
 use crdb_settings::{Dialect, Version};
 use crdb_sql_catalog::acl::CREATE;
 use crdb_sql_catalog::{
-    Access, CatalogData, EnumDesc, Rights, SchemaDesc, SequenceDesc, TableDesc, TableName,
+    Access, CatalogData, Rights, SchemaDesc, SequenceDesc, TableDesc, TableName, TypeDesc,
     undefined_table,
 };
 use crdb_sql_plan::analyze::{find_domain, target_schema, undefined_type};
@@ -84,9 +84,9 @@ impl TableEdits<'_> {
         let (name, shown) = (ty.name.clone(), ty.name.clone());
         let name = TableName { database: ty.database, schema: ty.schema, name, shown };
         let Some(to) = destination(info, self.snapshot, rights, &name, set)? else { return Ok(()) };
-        let moved = EnumDesc { schema: to.id, ..ty.clone() };
-        self.change.put_enum(&moved);
-        self.move_enum(&moved)
+        let moved = TypeDesc { schema: to.id, ..ty.clone() };
+        self.change.put_type(&moved);
+        self.follow_moved_type(&moved)
     }
 
     /// Moves a table with its indexes and the sequences of its columns.

@@ -6,7 +6,7 @@
 
 use crdb_sql_catalog::columns::{edit_sql, reads_field};
 use crdb_sql_catalog::type_forms::{AttributeDesc, CompositeDesc, DomainCheck, DomainDesc};
-use crdb_sql_catalog::{EnumDesc, TableDesc, duplicate_relation};
+use crdb_sql_catalog::{TableDesc, TypeDesc, duplicate_relation};
 use crdb_sql_plan::analyze::TypeDefiner;
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_sqlfront::ast::{self, AttributeAction, DomainAction, Ident};
@@ -16,7 +16,7 @@ use super::enum_uses::expressions;
 use super::enums::check_not_alias;
 use super::table_edits::TableEdits;
 
-fn wrong_kind_error(ty: &EnumDesc, kind: &str) -> SqlError {
+fn wrong_kind_error(ty: &TypeDesc, kind: &str) -> SqlError {
     SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("{} is not {kind}", ty.ty()))
 }
 
@@ -26,7 +26,7 @@ fn in_use_error(change: &str, user: &str) -> SqlError {
     )
 }
 
-fn check_position(ty: &EnumDesc, domain: &DomainDesc, name: &Ident) -> Result<usize> {
+fn check_position(ty: &TypeDesc, domain: &DomainDesc, name: &Ident) -> Result<usize> {
     domain.checks.iter().position(|it| it.name == name.value).ok_or_else(|| {
         let message =
             format!("constraint \"{}\" of domain \"{}\" does not exist", name.value, ty.name);
@@ -34,7 +34,7 @@ fn check_position(ty: &EnumDesc, domain: &DomainDesc, name: &Ident) -> Result<us
     })
 }
 
-fn attribute_position(ty: &EnumDesc, all: &[AttributeDesc], name: &Ident) -> Result<usize> {
+fn attribute_position(ty: &TypeDesc, all: &[AttributeDesc], name: &Ident) -> Result<usize> {
     all.iter().position(|it| it.name == name.value).ok_or_else(|| {
         let message =
             format!("column \"{}\" of relation \"{}\" does not exist", name.value, ty.name);
@@ -79,7 +79,7 @@ impl TableEdits<'_> {
     pub(super) fn new_domain(
         &mut self,
         info: &SessionInfo,
-        ty: &EnumDesc,
+        ty: &TypeDesc,
         create: &ast::CreateDomain,
     ) -> Result<DomainDesc> {
         let definer = TypeDefiner { info: info.analysis(), catalog: self.snapshot, ty };
@@ -95,7 +95,7 @@ impl TableEdits<'_> {
     pub(super) fn new_composite(
         &mut self,
         info: &SessionInfo,
-        ty: &EnumDesc,
+        ty: &TypeDesc,
         written: &[ast::Attribute],
     ) -> Result<CompositeDesc> {
         if self.snapshot.has_relation(ty.schema, &ty.name) {
@@ -109,7 +109,7 @@ impl TableEdits<'_> {
     }
 
     /// Fails if a table uses a type, also as a part of another.
-    fn refuse_stored_values(&mut self, ty: &EnumDesc, change: &str) -> Result<()> {
+    fn refuse_stored_values(&mut self, ty: &TypeDesc, change: &str) -> Result<()> {
         for holder in self.snapshot.with_dependent_types(ty, |_, _| true) {
             if let Some(table) = self.tables_using(holder).first() {
                 return Err(in_use_error(change, &table.described()));
@@ -121,7 +121,7 @@ impl TableEdits<'_> {
     pub(super) fn alter_domain(
         &mut self,
         info: &SessionInfo,
-        ty: &EnumDesc,
+        ty: &TypeDesc,
         action: &DomainAction,
     ) -> Result<()> {
         let mut domain = ty.domain.clone().ok_or_else(|| wrong_kind_error(ty, "a domain"))?;
@@ -166,18 +166,18 @@ impl TableEdits<'_> {
             DomainAction::Rename(name) => {
                 check_not_alias(info, &name.value)?;
                 new.name.clone_from(&name.value);
-                self.move_enum(&new)?;
+                self.follow_moved_type(&new)?;
             }
         }
         definer.finish(&mut domain)?;
-        self.change.put_enum(&EnumDesc { domain: Some(domain), ..new });
+        self.change.put_type(&TypeDesc { domain: Some(domain), ..new });
         Ok(())
     }
 
     pub(super) fn alter_attributes(
         &mut self,
         info: &SessionInfo,
-        ty: &EnumDesc,
+        ty: &TypeDesc,
         actions: &[AttributeAction],
     ) -> Result<()> {
         let mut composite =
@@ -217,12 +217,12 @@ impl TableEdits<'_> {
         } else if ty.composite.as_ref() != Some(&composite) {
             self.refuse_any_use(ty)?;
         }
-        self.change.put_enum(&EnumDesc { composite: Some(composite), ..ty.clone() });
+        self.change.put_type(&TypeDesc { composite: Some(composite), ..ty.clone() });
         Ok(())
     }
 
     /// Fails if a table, a view or another type depends on the fields of a composite type.
-    fn refuse_any_use(&mut self, ty: &EnumDesc) -> Result<()> {
+    fn refuse_any_use(&mut self, ty: &TypeDesc) -> Result<()> {
         let (snapshot, change) = (self.snapshot, "changing the attributes of a composite type");
         self.refuse_stored_values(ty, change)?;
         let types = snapshot.with_dependent_types(ty, |_, _| true);
@@ -232,7 +232,7 @@ impl TableEdits<'_> {
     }
 
     /// Fails if a stored text may name an attribute. Stored values have no names.
-    fn refuse_named_attribute(&mut self, ty: &EnumDesc, name: &str) -> Result<()> {
+    fn refuse_named_attribute(&mut self, ty: &TypeDesc, name: &str) -> Result<()> {
         let (snapshot, change) = (self.snapshot, "renaming an attribute");
         let mentions = |sql: &String| reads_field(sql, name);
         for holder in snapshot.with_dependent_types(ty, |_, _| true) {

@@ -40,7 +40,7 @@ pub(super) fn given_types(
     let known = |ty: SqlType| if dialect.rules().has_json_type { ty } else { ty.json_as_jsonb() };
     let resolve = |oid: &u32| match oid {
         0 | 705 => Ok(None),
-        oid => snapshot.type_by_oid(*oid).map(known).map(Some).ok_or_else(|| {
+        oid => snapshot.sql_type_by_oid(*oid).map(known).map(Some).ok_or_else(|| {
             SqlError::new(SqlState::UNDEFINED_OBJECT, format!("unknown oid type: {oid}"))
                 .with_hint("Send the parameter as text with type 0.")
         }),

@@ -51,7 +51,7 @@ impl Session {
         notices.extend(node.schema.change_types(&self.info, statement).await?);
         // After a rename of its schema, the name of a type finds another one, or none.
         for ty in types {
-            if self.begin_statement().await?.enum_by_id(ty).is_some() {
+            if self.begin_statement().await?.type_by_id(ty).is_some() {
                 return Err(retry_error("the name of a dropped type has changed"));
             }
         }

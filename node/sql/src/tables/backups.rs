@@ -385,7 +385,7 @@ fn names<'a>(
         Descriptor::Sequence(it) if is_held(it.id) => {
             within(it.database, it.schema(), &it.name, "sequence")
         }
-        Descriptor::Enum(it) => within(it.database, it.schema, &it.name, "type"),
+        Descriptor::Type(it) => within(it.database, it.schema, &it.name, "type"),
         _ => None,
     }
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crdb_sql_catalog::shown::ShownConstraint;
-use crdb_sql_catalog::{EnumDesc, TableDesc, ViewDesc, class, default_oid, index_oid};
+use crdb_sql_catalog::{TableDesc, TypeDesc, ViewDesc, class, default_oid, index_oid};
 use crdb_value::{Row, SqlType as S};
 
-use super::enums::listed_enums;
+use super::enums::listed_types;
 use super::pg_catalog::listed;
 use super::virtual_table::{Key, Listing, VirtualTable, int, oid, text};
 
@@ -66,7 +66,7 @@ fn dependencies(listing: &Listing<'_>) -> Vec<Row> {
             ))
         }));
     }
-    for ty in listed_enums(listing.info) {
+    for ty in listed_types(listing.info) {
         let own = Address(class::TYPE, ty.oid(), 0);
         rows.push(own.on(schema(ty.schema), NORMAL));
         rows.push(Address(class::TYPE, ty.ty().array_oid(), 0).on(own, INTERNAL));
@@ -93,7 +93,7 @@ fn dependencies(listing: &Listing<'_>) -> Vec<Row> {
 }
 
 /// Adds the dependencies of a domain or a composite type.
-fn of_type_parts(ty: &EnumDesc, rows: &mut Vec<Row>) {
+fn of_type_parts(ty: &TypeDesc, rows: &mut Vec<Row>) {
     let of = |oid| Address(class::TYPE, oid, 0);
     let own = of(ty.oid());
     if let Some(domain) = &ty.domain {
@@ -136,7 +136,7 @@ fn of_query(listing: &Listing<'_>, table: &TableDesc, view: &ViewDesc, rows: &mu
     rows.push(rule.on(Address::relation(table.oid()), INTERNAL));
     for id in BTreeSet::from_iter(view.used_objects()) {
         let Some(used) = catalog.table_by_id(id) else {
-            let class = catalog.enum_by_id(id).map_or(class::RELATION, |_| class::TYPE);
+            let class = catalog.type_by_id(id).map_or(class::RELATION, |_| class::TYPE);
             rows.extend(id.try_into().ok().map(|oid| rule.on(Address(class, oid, 0), NORMAL)));
             continue;
         };

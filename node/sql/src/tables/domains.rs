@@ -1,7 +1,7 @@
 //! The tables of `information_schema` about domains and the attributes of composite types.
 
 use crdb_sql_catalog::type_forms::DeclaredType;
-use crdb_sql_catalog::{ColumnDesc, EnumDesc};
+use crdb_sql_catalog::{ColumnDesc, TypeDesc};
 use crdb_value::system_names::INFORMATION_SCHEMA;
 use crdb_value::{Datum, Row, SqlType as S};
 
@@ -112,7 +112,7 @@ const ATTRIBUTES: Columns = &[
     ("is_derived_reference_attribute", S::Text),
 ];
 
-fn qualified(listing: &Listing<'_>, ty: &EnumDesc, name: &str) -> [Datum; 3] {
+fn qualified(listing: &Listing<'_>, ty: &TypeDesc, name: &str) -> [Datum; 3] {
     [listing.database(), listing.schema(ty.schema), text(name)]
 }
 
@@ -120,7 +120,7 @@ fn qualified(listing: &Listing<'_>, ty: &EnumDesc, name: &str) -> [Datum; 3] {
 /// resolved to its base.
 fn described(listing: &Listing<'_>, at: usize, ty: DeclaredType) -> Row {
     let mut spec = spec_of(listing.catalog, ty);
-    if let Some(domain) = listing.catalog.enum_by_oid(spec.domain) {
+    if let Some(domain) = listing.catalog.type_by_oid(spec.domain) {
         spec = crdb_value::TypeSpec::plain(domain.type_with_oid(spec.domain));
     }
     column(listing, ("", "", false), at, &ColumnDesc::new(0, String::new(), spec), None)
@@ -152,7 +152,7 @@ fn column_domain_usage(listing: &Listing<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for table in listing.tables_and_views() {
         for (_, column) in table.shown_columns(listing.dialect()) {
-            let Some(ty) = listing.catalog.enum_by_id(column.spec.domain.into()) else { continue };
+            let Some(ty) = listing.catalog.type_by_id(column.spec.domain.into()) else { continue };
             let mut row = qualified(listing, ty, &ty.name).to_vec();
             row.extend([listing.database(), listing.schema(table.schema)]);
             row.extend([text(table.name.as_str()), text(column.name.as_str())]);

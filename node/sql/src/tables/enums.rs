@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crdb_sql_catalog::EnumDesc;
+use crdb_sql_catalog::TypeDesc;
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
@@ -15,15 +15,15 @@ pub(super) const TABLES: &[VirtualTable] = &[table(
     values,
 )];
 
-/// Lists the enums of the current database.
-pub(super) fn listed_enums(info: &SessionInfo) -> impl Iterator<Item = &Arc<EnumDesc>> {
+/// Lists the user's types of the current database.
+pub(super) fn listed_types(info: &SessionInfo) -> impl Iterator<Item = &Arc<TypeDesc>> {
     info.env.catalog.iter().flat_map(|catalog| {
-        catalog.database(&info.env.database).into_iter().flat_map(|it| catalog.enums(it.id))
+        catalog.database(&info.env.database).into_iter().flat_map(|it| catalog.types(it.id))
     })
 }
 
 fn values(info: &SessionInfo) -> Result<Vec<Row>> {
-    let rows = listed_enums(info).flat_map(|ty| {
+    let rows = listed_types(info).flat_map(|ty| {
         (1_u32..).zip(&ty.values).map(|(number, value)| {
             let order = Datum::Float(number.into());
             vec![oid(value.oid), oid(ty.oid()), order, text(value.label.as_str())]

@@ -194,7 +194,7 @@ pub(super) fn column(
         collation.and_then(crdb_sql_catalog::collation::name).map_or(Datum::Null, text),
         Datum::Null,
         listing.database(),
-        listing.catalog.enum_of(ty).map_or(text(PG_CATALOG), |it| listing.schema(it.schema)),
+        listing.catalog.type_desc(ty).map_or(text(PG_CATALOG), |it| listing.schema(it.schema)),
         yes_or_no(c.identity.is_some()),
         c.identity.map_or(Datum::Null, |kind| text(kind.keywords())),
         text(if c.generated.is_some() { "ALWAYS" } else { "NEVER" }),
@@ -234,12 +234,12 @@ pub(super) fn value_in(row: &[Datum], name: &str) -> Datum {
 fn shown_type(listing: &Listing<'_>, column: &ColumnDesc) -> (TypeSpec, bool) {
     let domain = listing.catalog.domain_of(column.spec);
     let spec = domain.map_or(column.spec, |it| spec_of(listing.catalog, it.base));
-    let named = listing.catalog.enum_by_oid(spec.domain).map(|it| it.type_with_oid(spec.domain));
+    let named = listing.catalog.type_by_oid(spec.domain).map(|it| it.type_with_oid(spec.domain));
     (named.map_or(spec, TypeSpec::plain), column.nullable && domain.is_none_or(|it| !it.not_null))
 }
 
 fn set_domain(listing: &Listing<'_>, row: &mut Row, spec: TypeSpec) {
-    let Some(domain) = listing.catalog.enum_by_id(spec.domain.into()) else { return };
+    let Some(domain) = listing.catalog.type_by_id(spec.domain.into()) else { return };
     let values = [listing.database(), listing.schema(domain.schema), text(domain.name.as_str())];
     for (name, value) in ["domain_catalog", "domain_schema", "domain_name"].into_iter().zip(values)
     {

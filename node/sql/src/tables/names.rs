@@ -47,7 +47,7 @@ impl CatalogNames {
             SchemaRef::Stored(id) => {
                 let oid = self.catalog.relation_id(id, name).and_then(|id| u32::try_from(id).ok());
                 let composite = || {
-                    let ty = self.catalog.enum_by_id(self.catalog.resolve_enum(id, name)?.id())?;
+                    let ty = self.catalog.type_by_id(self.catalog.resolve_type(id, name)?.id())?;
                     Some(ty.composite.as_ref()?.relation_oid)
                 };
                 oid.or_else(|| self.index_oid(id, name)).or_else(composite)

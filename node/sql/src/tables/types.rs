@@ -10,7 +10,7 @@ use crdb_value::system_names::{PG_CATALOG_OID, ROOT_OID};
 use crdb_value::{Category, Datum, Result, Row, SqlType as S};
 
 use super::acl::owner_oid;
-use super::enums::listed_enums;
+use super::enums::listed_types;
 use super::user_types::{domain_default, spec_of};
 use super::virtual_table::{VirtualTable, char1, int, oid, table, text};
 
@@ -98,7 +98,7 @@ fn types(info: &SessionInfo) -> Result<Vec<Row>> {
     let mut rows: Vec<Row> =
         all.map(|ty| TypeRow::of(ty).row(PG_CATALOG_OID, oid(ROOT_OID), dialect)).collect();
     let Some(catalog) = &info.env.catalog else { return Ok(rows) };
-    for desc in listed_enums(info) {
+    for desc in listed_types(info) {
         let mut own = TypeRow::of(desc.ty());
         own.relation = desc.composite.as_ref().map_or(0, |it| it.relation_oid);
         if let Some(domain) = &desc.domain {

@@ -2,31 +2,31 @@
 
 use crdb_sql_catalog::definition::Style;
 use crdb_sql_catalog::type_forms::{CompositeDesc, DeclaredType, DomainCheck, DomainDesc};
-use crdb_sql_catalog::{CatalogData, ColumnDesc, EnumDesc};
+use crdb_sql_catalog::{CatalogData, ColumnDesc, TypeDesc};
 use crdb_sql_runtime::context::SessionInfo;
 use crdb_value::{Datum, Row, SqlType, TypeSpec};
 
-use super::enums::listed_enums;
+use super::enums::listed_types;
 use super::virtual_table::{Listing, int, oid, text};
 
 impl<'a> Listing<'a> {
     /// Lists all domains of the database.
-    pub(super) fn domains(&self) -> impl Iterator<Item = (&'a EnumDesc, &'a DomainDesc)> + use<'a> {
-        listed_enums(self.info).filter_map(|it| Some((&**it, it.domain.as_ref()?)))
+    pub(super) fn domains(&self) -> impl Iterator<Item = (&'a TypeDesc, &'a DomainDesc)> + use<'a> {
+        listed_types(self.info).filter_map(|it| Some((&**it, it.domain.as_ref()?)))
     }
 
     /// Lists the constraints of all domains.
     pub(super) fn domain_checks(
         &self,
-    ) -> impl Iterator<Item = (&'a EnumDesc, &'a DomainCheck)> + use<'a> {
+    ) -> impl Iterator<Item = (&'a TypeDesc, &'a DomainCheck)> + use<'a> {
         self.domains().flat_map(|(ty, domain)| domain.checks.iter().map(move |it| (ty, it)))
     }
 
     /// Lists all composite types of the database.
     pub(super) fn composites(
         &self,
-    ) -> impl Iterator<Item = (&'a EnumDesc, &'a CompositeDesc)> + use<'a> {
-        listed_enums(self.info).filter_map(|it| Some((&**it, it.composite.as_ref()?)))
+    ) -> impl Iterator<Item = (&'a TypeDesc, &'a CompositeDesc)> + use<'a> {
+        listed_types(self.info).filter_map(|it| Some((&**it, it.composite.as_ref()?)))
     }
 }
 
@@ -49,7 +49,7 @@ pub(super) fn domain_default(
 
 /// The rows of `pg_constraint` for domains.
 pub(super) fn domain_constraints(listing: &Listing<'_>) -> Vec<Row> {
-    let row = |(ty, check): (&EnumDesc, &DomainCheck)| {
+    let row = |(ty, check): (&TypeDesc, &DomainCheck)| {
         let schema = oid(listing.catalog.schema_oid(ty.schema));
         let mut row = vec![oid(check.oid), text(check.name.as_str()), schema, text("c")];
         row.extend([false, false, !check.is_not_valid].map(Datum::Bool));

@@ -26,7 +26,7 @@ use self::rules::{Form, Released};
 
 /// Items of the source that were renamed after their release, as (old, new). Their bytes are still
 /// compared.
-const RENAMED: &[(&str, &str)] = &[];
+const RENAMED: &[(&str, &str)] = &[("EnumDesc", "TypeDesc")];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()

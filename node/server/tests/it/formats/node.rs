@@ -184,7 +184,7 @@ fn stored(engine: &RocksEngine) -> Vec<Form> {
                 tables.push(Form::bytes(format!("role {}", role.name), role.encode_descriptor()));
                 continue;
             }
-            Descriptor::Enum(ty) => {
+            Descriptor::Type(ty) => {
                 tables.push(Form::bytes(format!("type {}", ty.name), ty.encode_descriptor()));
                 continue;
             }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use crdb_sql_catalog::acl::ObjectKind;
 use crdb_sql_catalog::role::{PUBLIC_ROLE, ROOT_ROLE, RoleId};
 use crdb_sql_catalog::type_forms::{CompositeDesc, DeclaredType, DomainDesc};
-use crdb_sql_catalog::{CatalogData, Descriptor, EnumDesc, IdMap};
+use crdb_sql_catalog::{CatalogData, Descriptor, IdMap, TypeDesc};
 use crdb_sql_schema::Change;
 use crdb_value::{Result, SqlError, SqlState};
 
@@ -73,7 +73,7 @@ pub(super) fn assign(
             RestoreTargets::Databases(_) => None,
             RestoreTargets::Tables { .. } => {
                 let schema = assigner.find_schema(object, spec.options.into_db.as_deref())?;
-                assigner.existing_enum(object, schema)?
+                assigner.existing_type(object, schema)?
             }
         };
         assigner.add(object, existing);
@@ -150,11 +150,11 @@ pub(super) fn grant_defaults(target: &CatalogData, object: &mut Descriptor) {
 /// Whether every value of `restored` has the same label and key in `existing`, and both have the
 /// same parts and constraints. `map` gives the parts of `restored` their types in the target.
 pub(super) fn has_values(
-    existing: &EnumDesc,
-    restored: &EnumDesc,
+    existing: &TypeDesc,
+    restored: &TypeDesc,
     map: impl Fn(DeclaredType) -> Option<DeclaredType>,
 ) -> bool {
-    let form = |ty: &EnumDesc| {
+    let form = |ty: &TypeDesc| {
         let checks =
             |it: &DomainDesc| Vec::from_iter(it.checks.iter().map(|it| it.expression.clone()));
         let names =
@@ -264,15 +264,15 @@ impl<'a> Assigner<'a> {
         Ok(id)
     }
 
-    /// Finds the enum in a schema of the target that can stand in for `object`.
-    fn existing_enum(&self, object: &Descriptor, schema: u64) -> Result<Option<Descriptor>> {
-        let Descriptor::Enum(restored) = object else { return Ok(None) };
-        let existing = self.target.resolve_enum(schema, &restored.name);
-        let Some(existing) = existing.and_then(|it| self.target.enum_by_id(it.id())) else {
+    /// Finds the type in a schema of the target that can stand in for `object`.
+    fn existing_type(&self, object: &Descriptor, schema: u64) -> Result<Option<Descriptor>> {
+        let Descriptor::Type(restored) = object else { return Ok(None) };
+        let existing = self.target.resolve_type(schema, &restored.name);
+        let Some(existing) = existing.and_then(|it| self.target.type_by_id(it.id())) else {
             return Ok(None);
         };
         if has_values(existing, restored, |it| self.ids.declared_type(it).ok()) {
-            return Ok(Some(Descriptor::Enum(Arc::clone(existing))));
+            return Ok(Some(Descriptor::Type(Arc::clone(existing))));
         }
         let message = format!(
             "type \"{}\" already exists, and does not store its values as in the backup",
@@ -299,7 +299,7 @@ impl<'a> Assigner<'a> {
     fn add(&mut self, object: &Descriptor, existing: Option<Descriptor>) {
         let id = match (&existing, object) {
             (Some(existing), _) => existing.id(),
-            (None, Descriptor::Enum(_)) => self.change.take_enum_id(),
+            (None, Descriptor::Type(_)) => self.change.take_type_id(),
             (None, _) => self.change.take_id(),
         };
         self.ids.objects.insert(object.id(), id);
@@ -307,7 +307,7 @@ impl<'a> Assigner<'a> {
             self.ids.schemas.insert(object.id(), id);
         }
         // Adopted roles and databases are merged with those of the backup.
-        if !matches!(existing, Some(Descriptor::Enum(_))) {
+        if !matches!(existing, Some(Descriptor::Type(_))) {
             for oid in object.part_oids() {
                 self.ids.objects.insert(oid.into(), self.change.take_id());
             }
@@ -356,7 +356,7 @@ impl Assignment {
                 Descriptor::Database(_) => {
                     (SqlState::DUPLICATE_DATABASE, "database", "new_db_name")
                 }
-                Descriptor::Enum(_) => (SqlState::DUPLICATE_OBJECT, "type", "into_db"),
+                Descriptor::Type(_) => (SqlState::DUPLICATE_OBJECT, "type", "into_db"),
                 _ => (SqlState::DUPLICATE_TABLE, "relation", "into_db or new_table_name"),
             };
             return Err(SqlError::new(code, format!("{kind} \"{}\" already exists", name.name))

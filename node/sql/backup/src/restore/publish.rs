@@ -88,7 +88,7 @@ fn check_usable(catalog: &CatalogData, then: &Descriptor) -> Result<()> {
     let is_usable = match (then, &now) {
         (_, None) => false,
         // Stored expressions have the names of types, of their schemas and of their values.
-        (Descriptor::Enum(old), Some(Descriptor::Enum(new))) => {
+        (Descriptor::Type(old), Some(Descriptor::Type(new))) => {
             (old.schema, &old.name) == (new.schema, &new.name) && has_values(new, old, Some)
         }
         (Descriptor::Schema(old), Some(Descriptor::Schema(new))) => old.name == new.name,

@@ -10,7 +10,7 @@ use crdb_keys::layout;
 use crdb_sql_catalog::definition::foreign_key;
 use crdb_sql_catalog::role::PUBLIC_ROLE;
 use crdb_sql_catalog::{CatalogData, Descriptor, SearchPath, TableDesc, ViewDesc};
-use crdb_sql_plan::analyze::named_enums;
+use crdb_sql_plan::analyze::named_types;
 use crdb_value::system_names::PUBLIC;
 use crdb_value::{Result, SqlError, SqlState};
 
@@ -31,7 +31,7 @@ pub(super) fn place_of(descriptor: &Descriptor) -> Option<(u64, u64)> {
     match descriptor {
         Descriptor::Table(it) => Some((it.database, it.schema)),
         Descriptor::Sequence(it) => Some((it.database, it.schema())),
-        Descriptor::Enum(it) => Some((it.database, it.schema)),
+        Descriptor::Type(it) => Some((it.database, it.schema)),
         _ => None,
     }
 }
@@ -74,7 +74,7 @@ fn available(source: &CatalogData, backup: &Manifest) -> Objects {
     let is_target = |targets: &[Target], id: u64| targets.iter().any(|it| it.id == id);
     let covered: SpanSet = backup.spans.iter().cloned().collect();
     objects.retain(|id, object| match (&backup.scope, object) {
-        (Scope::Cluster, _) | (Scope::Tables(_), Descriptor::Enum(_)) => true,
+        (Scope::Cluster, _) | (Scope::Tables(_), Descriptor::Type(_)) => true,
         (Scope::Databases(all), it) => database_of(it).is_some_and(|id| is_target(all, id)),
         (Scope::Tables(_), Descriptor::Sequence(_)) => covered.overlaps(&layout::table_span(*id)),
         // A partition that was dropped or detached before the backup's end may be no target.
@@ -136,9 +136,9 @@ pub(super) fn select(
     let mut selection = Selection { objects, notices: Vec::new() };
     selection.drop_broken_views(source, options)?;
     selection.drop_broken_references(source, options)?;
-    let enums: BTreeSet<u64> =
-        tables(&selection.objects).flat_map(|it| used_enums(source, it)).collect();
-    selection.objects.extend(available.into_iter().filter(|(id, _)| enums.contains(id)));
+    let types: BTreeSet<u64> =
+        tables(&selection.objects).flat_map(|it| used_types(source, it)).collect();
+    selection.objects.extend(available.into_iter().filter(|(id, _)| types.contains(id)));
     Ok(selection)
 }
 
@@ -188,7 +188,7 @@ impl Lookup<'_> {
                 None => None,
             };
             let is_inside = |it: (u64, u64)| it.0 == database && schema.is_none_or(|id| id == it.1);
-            let relations = self.available.values().filter(|it| !matches!(it, Descriptor::Enum(_)));
+            let relations = self.available.values().filter(|it| !matches!(it, Descriptor::Type(_)));
             let ids =
                 relations.filter(|it| place_of(it).is_some_and(is_inside)).map(Descriptor::id);
             Some(ids.collect::<Vec<_>>()).filter(|ids| !ids.is_empty())
@@ -200,14 +200,14 @@ impl Lookup<'_> {
 
 /// Lists the types in the columns, the query and the stored expressions of a table or view, and
 /// those that they consist of.
-pub(super) fn used_enums(source: &CatalogData, table: &Arc<TableDesc>) -> Vec<u64> {
+pub(super) fn used_types(source: &CatalogData, table: &Arc<TableDesc>) -> Vec<u64> {
     let mut ids = Vec::from_iter(Descriptor::Table(Arc::clone(table)).references());
     let keys = table.elements.indexes.iter().flat_map(|it| &it.key);
-    ids.extend(keys.filter_map(|part| source.enum_by_oid(part.type_oid)).map(|it| it.id));
+    ids.extend(keys.filter_map(|part| source.type_by_oid(part.type_oid)).map(|it| it.id));
     let mut copy = TableDesc::clone(table);
     let defaults = table.columns.iter().filter_map(|it| it.default.as_ref());
     for sql in defaults.chain(copy.sql_mut().map(|it| &*it)) {
-        ids.extend(named_enums(source, table.database, sql).iter().map(|it| it.id));
+        ids.extend(named_types(source, table.database, sql).iter().map(|it| it.id));
     }
     source.with_used_types(ids).into_iter().collect()
 }
@@ -259,7 +259,7 @@ impl Selection {
     fn drop_broken_views(&mut self, source: &CatalogData, options: &RestoreOptions) -> Result<()> {
         loop {
             let is_missing =
-                |id: &u64| !self.objects.contains_key(id) && source.enum_by_id(*id).is_none();
+                |id: &u64| !self.objects.contains_key(id) && source.type_by_id(*id).is_none();
             let broken = tables(&self.objects).filter_map(|it| {
                 Some((Arc::clone(it), it.query()?.used_objects().find(is_missing)?))
             });
@@ -288,7 +288,7 @@ impl Selection {
             }
             let Descriptor::Table(table) = object else { continue };
             let (of, table) = (table.described(), Arc::make_mut(table));
-            let is_missing = |id: &u64| !chosen.contains(id) && source.enum_by_id(*id).is_none();
+            let is_missing = |id: &u64| !chosen.contains(id) && source.type_by_id(*id).is_none();
             self.notices.extend(close_broken_policies(source, table, is_missing, options)?);
             if table.elements.partition_of.take_if(|it| !chosen.contains(&it.table)).is_some() {
                 self.notices

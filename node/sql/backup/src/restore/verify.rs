@@ -14,7 +14,7 @@ use crdb_value::Result;
 use futures::{FutureExt as _, StreamExt as _, stream};
 
 use super::pieces::{Piece, PieceGroup};
-use super::select::{place_of, used_enums};
+use super::select::{place_of, used_types};
 use super::verify_task::{Verified, VerifyTask, inconsistent_error};
 use crate::Backups;
 use crate::task::TaskKind;
@@ -33,7 +33,7 @@ fn needed_objects(catalog: &CatalogData, table: &Arc<TableDesc>) -> Vec<Descript
     let parents =
         table.elements.foreign_keys.iter().filter_map(|it| catalog.table_by_id(it.parent));
     let ids =
-        parents.chain([table]).flat_map(|it| used_enums(catalog, it).into_iter().chain([it.id]));
+        parents.chain([table]).flat_map(|it| used_types(catalog, it).into_iter().chain([it.id]));
     let members: Vec<_> = ids.filter_map(|id| catalog.descriptor(id)).collect();
     let places = members.iter().filter_map(place_of).flat_map(<[u64; 2]>::from);
     places.filter_map(|id| catalog.descriptor(id)).chain(members.iter().cloned()).collect()

@@ -136,6 +136,6 @@ pub(super) fn user_type_text(ctx: &EvalCtx<'_>, oid: u32) -> Option<String> {
 pub(super) fn type_is_visible(ctx: &EvalCtx<'_>, oid: u32) -> Option<bool> {
     SqlType::from_oid(oid).map(|_| true).or_else(|| {
         let catalog = ctx.env.catalog.as_ref()?;
-        Some(ctx.env.path.finds_type(catalog, catalog.enum_by_oid(oid)?))
+        Some(ctx.env.path.finds_type(catalog, catalog.type_by_oid(oid)?))
     })
 }

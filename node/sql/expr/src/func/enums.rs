@@ -1,6 +1,6 @@
 //! The functions of enums. The analyzer passes the OID of the type as their first argument.
 
-use crdb_sql_catalog::EnumDesc;
+use crdb_sql_catalog::TypeDesc;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::builtin::Builtin;
@@ -24,15 +24,15 @@ pub static ENUM_LAST: Builtin = Builtin::new("enum_last", &[], SqlType::Unknown,
 pub static ENUM_RANGE: Builtin =
     Builtin::new("enum_range", &[], SqlType::Unknown, range).non_strict().stable();
 
-fn described<'a>(ctx: &'a EvalCtx<'_>, args: &[Datum]) -> Result<&'a EnumDesc> {
+fn described<'a>(ctx: &'a EvalCtx<'_>, args: &[Datum]) -> Result<&'a TypeDesc> {
     let oid = oid_at(args);
-    let found = ctx.env.catalog.as_ref().and_then(|catalog| catalog.enum_by_oid(oid));
+    let found = ctx.env.catalog.as_ref().and_then(|catalog| catalog.type_by_oid(oid));
     found.map(|it| &**it).ok_or_else(|| {
         SqlError::new(SqlState::UNDEFINED_OBJECT, format!("type with OID {oid} does not exist"))
     })
 }
 
-fn empty_error(ty: &EnumDesc) -> SqlError {
+fn empty_error(ty: &TypeDesc) -> SqlError {
     SqlError::new(SqlState::OBJECT_NOT_IN_STATE, format!("enum {} contains no values", ty.ty()))
 }
 

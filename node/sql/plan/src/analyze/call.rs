@@ -284,7 +284,7 @@ impl Analyzer<'_> {
     fn cast_by_name(&mut self, name: &str, mut args: Vec<Typed>) -> Option<Result<Typed>> {
         let named = self.info.env.path.user_type(self.snapshot, &[name]);
         let is_type =
-            named.and_then(|it| self.snapshot.enum_of(it)).is_some_and(|it| it.domain.is_some());
+            named.and_then(|it| self.snapshot.type_desc(it)).is_some_and(|it| it.domain.is_some());
         if let [arg] = args.as_slice() {
             let fields = self.row_fields(arg.spec).ok().filter(|_| arg.ty() != SqlType::Record);
             if is_type || fields.is_some_and(|all| all.iter().any(|(it, _)| it == name)) {

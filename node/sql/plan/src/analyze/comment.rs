@@ -4,8 +4,8 @@ use crdb_settings::Dialect;
 use crdb_sql_catalog::acl::CREATE;
 use crdb_sql_catalog::comment::TablePart;
 use crdb_sql_catalog::{
-    Access, CatalogData, DatabaseDesc, EnumDesc, ResolvedTable, Rights, SchemaDesc, SequenceDesc,
-    TableDesc, undefined_index, undefined_table,
+    Access, CatalogData, DatabaseDesc, ResolvedTable, Rights, SchemaDesc, SequenceDesc, TableDesc,
+    TypeDesc, undefined_index, undefined_table,
 };
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::CommentObject;
@@ -26,7 +26,7 @@ pub enum Commented<'a> {
     /// The initial schema of a database.
     Public(&'a DatabaseDesc),
     Schema(&'a SchemaDesc),
-    Type(&'a EnumDesc, TypePart),
+    Type(&'a TypeDesc, TypePart),
     Extension(&'a DatabaseDesc, &'a str),
 }
 
@@ -53,7 +53,7 @@ fn type_part<'a>(
         }
         found => found?.ok_or_else(|| undefined_type(name))?.check(rights, Access::Owner),
     };
-    let missing = |code, kind: &str, name: &ast::Ident, ty: &EnumDesc| {
+    let missing = |code, kind: &str, name: &ast::Ident, ty: &TypeDesc| {
         SqlError::new(code, format!("{kind} \"{}\" of type {} does not exist", name.value, ty.ty()))
     };
     let is_composite = |name: &ast::ObjectName| {

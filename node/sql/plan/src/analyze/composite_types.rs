@@ -214,7 +214,7 @@ impl Analyzer<'_> {
 
     /// Reads a literal of a composite type or of an array of one. A stored query keeps its text.
     pub(super) fn composite_literal(&self, text: &str, to: SqlType) -> Result<Datum> {
-        let enums = self.snapshot.enum_of(to).map(|it| self.snapshot.input_catalog(it));
+        let enums = self.snapshot.type_desc(to).map(|it| self.snapshot.input_catalog(it));
         let format = FormatSettings { enums, ..self.format().into_owned() };
         let value = Datum::decode_text(to, text, &format)?;
         let differs = |other: FormatSettings| {

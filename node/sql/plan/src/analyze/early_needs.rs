@@ -10,7 +10,7 @@ use crdb_value::{Result, SqlState};
 
 use super::comment::commented;
 use super::context::AnalysisContext;
-use super::enums::find_enum;
+use super::enums::find_type;
 use super::names::{index_name, new_name, table_name};
 use super::objects::{resolve_schema, schema_database, target_schema};
 
@@ -246,7 +246,7 @@ impl EarlyNeeds<'_> {
     }
 
     fn enum_id(self, name: &ast::ObjectName) -> Option<u64> {
-        Some(find_enum(&self.info.env.path, self.catalog, name).ok()??.id())
+        Some(find_type(&self.info.env.path, self.catalog, name).ok()??.id())
     }
 
     fn type_owner(self, name: &ast::ObjectName) -> Vec<Need> {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use crdb_sql_catalog::type_forms::DeclaredType;
-use crdb_sql_catalog::{CatalogData, EnumDesc, Resolved, SearchPath, TableDesc};
+use crdb_sql_catalog::{CatalogData, Resolved, SearchPath, TableDesc, TypeDesc};
 use crdb_sql_expr::FuncRef;
 use crdb_sql_expr::func::enums::{ENUM_FIRST, ENUM_LAST, ENUM_RANGE};
 use crdb_sqlfront::ast::{self, Ident};
@@ -29,15 +29,15 @@ pub fn undefined_type(name: &ast::ObjectName) -> SqlError {
     SqlError::new(SqlState::UNDEFINED_OBJECT, message)
 }
 
-/// Resolves the enum that a statement changes.
-pub fn find_enum<'c>(
+/// Resolves the type that a statement changes.
+pub fn find_type<'c>(
     path: &SearchPath,
     catalog: &'c CatalogData,
     name: &ast::ObjectName,
-) -> Result<Option<Resolved<&'c EnumDesc>>> {
-    let has = |schema, name: &str| catalog.resolve_enum(schema, name).is_some();
+) -> Result<Option<Resolved<&'c TypeDesc>>> {
+    let has = |schema, name: &str| catalog.resolve_type(schema, name).is_some();
     let resolved = object_name(path, catalog, name, has)?;
-    let found = catalog.resolve_enum(resolved.schema, &resolved.name);
+    let found = catalog.resolve_type(resolved.schema, &resolved.name);
     match name.parts.as_slice() {
         [only] if found.is_none() => built_in_type(only).map_or(Ok(None), |ty| {
             Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("{ty} is not an enum")))
@@ -46,17 +46,17 @@ pub fn find_enum<'c>(
     }
 }
 
-/// Like [`find_enum`], for a statement about a domain if `is_domain` is set.
+/// Like [`find_type`], for a statement about a domain if `is_domain` is set.
 pub fn find_domain<'c>(
     path: &SearchPath,
     catalog: &'c CatalogData,
     (name, is_domain): (&ast::ObjectName, bool),
-) -> Result<Option<Resolved<&'c EnumDesc>>> {
-    let found = find_enum(path, catalog, name);
+) -> Result<Option<Resolved<&'c TypeDesc>>> {
+    let found = find_type(path, catalog, name);
     let is_other = match &found {
         Ok(found) => found
             .as_ref()
-            .and_then(|it| catalog.enum_by_id(it.id()))
+            .and_then(|it| catalog.type_by_id(it.id()))
             .is_some_and(|it| it.domain.is_none()),
         Err(error) => error.code == SqlState::WRONG_OBJECT_TYPE,
     };
@@ -69,7 +69,7 @@ pub fn find_domain<'c>(
 
 /// Replaces the name of a domain by its base type.
 pub(super) fn with_domain(catalog: &CatalogData, named: TypeSpec) -> Result<TypeSpec> {
-    if catalog.enum_of(named.ty).is_none_or(|it| it.domain.is_none()) {
+    if catalog.type_desc(named.ty).is_none_or(|it| it.domain.is_none()) {
         return Ok(named);
     }
     let spec = catalog.declared_spec(DeclaredType::of(named));
@@ -171,7 +171,7 @@ pub(super) fn with_qualified_types(
         let ast::Expr::Cast { ty: cast, .. } = part else { return };
         let found =
             stored_type(catalog, database, &cast.name).or_else(|| user_type(info, catalog, cast));
-        if let Some((ty, desc)) = found.and_then(|ty| Some((ty, catalog.enum_of(ty)?))) {
+        if let Some((ty, desc)) = found.and_then(|ty| Some((ty, catalog.type_desc(ty)?))) {
             set_type_name(cast, ty, [catalog.schema_name(desc.schema), &desc.name]);
             result = result.clone().and(check_type_database(catalog, database, ty.oid()));
         }
@@ -181,7 +181,7 @@ pub(super) fn with_qualified_types(
 
 /// Fails if a table of `database` cannot use a type.
 pub(super) fn check_type_database(catalog: &CatalogData, database: u64, oid: u32) -> Result<()> {
-    match catalog.enum_by_oid(oid) {
+    match catalog.type_by_oid(oid) {
         Some(it) if it.database != database => {
             Err(SqlError::unsupported("a type of another database"))
         }
@@ -189,19 +189,19 @@ pub(super) fn check_type_database(catalog: &CatalogData, database: u64, oid: u32
     }
 }
 
-/// Lists the enums that a stored expression names.
-pub fn named_enums<'c>(
+/// Lists the user's types that a stored expression names.
+pub fn named_types<'c>(
     catalog: &'c CatalogData,
     database: u64,
     text: &str,
-) -> Vec<&'c Arc<EnumDesc>> {
+) -> Vec<&'c Arc<TypeDesc>> {
     let mut found = Vec::new();
     // Such a name has a dot, and most expressions have none.
     if let Some(mut e) = text.contains('.').then(|| parse_stored(text).ok()).flatten() {
         e.visit(&mut |part: &mut ast::Expr| {
             let ast::Expr::Cast { ty, .. } = part else { return };
             found.extend(
-                stored_type(catalog, database, &ty.name).and_then(|it| catalog.enum_of(it)),
+                stored_type(catalog, database, &ty.name).and_then(|it| catalog.type_desc(it)),
             );
         });
     }
@@ -213,16 +213,16 @@ pub fn with_renamed_types(
     catalog: &CatalogData,
     database: u64,
     text: &str,
-    rename: &dyn Fn(&EnumDesc) -> Option<[String; 2]>,
+    rename: &dyn Fn(&TypeDesc) -> Option<[String; 2]>,
 ) -> Result<Option<String>> {
-    if !named_enums(catalog, database, text).iter().any(|it| rename(it).is_some()) {
+    if !named_types(catalog, database, text).iter().any(|it| rename(it).is_some()) {
         return Ok(None);
     }
     let mut e = parse_stored(text)?;
     e.visit(&mut |part: &mut ast::Expr| {
         let ast::Expr::Cast { ty: cast, .. } = part else { return };
         let Some(ty) = stored_type(catalog, database, &cast.name) else { return };
-        if let Some([schema, name]) = catalog.enum_of(ty).and_then(|it| rename(it)) {
+        if let Some([schema, name]) = catalog.type_desc(ty).and_then(|it| rename(it)) {
             set_type_name(cast, ty, [&schema, &name]);
         }
     });
@@ -235,7 +235,7 @@ pub fn with_renamed_labels(
     info: AnalysisContext<'_>,
     catalog: &CatalogData,
     (table, text, result): (&Arc<TableDesc>, &str, Option<TypeSpec>),
-    renamed: &EnumDesc,
+    renamed: &TypeDesc,
 ) -> Result<Option<String>> {
     let mut e = parse_stored(text)?;
     e.visit(&mut Numberer::default());
@@ -292,7 +292,7 @@ impl Analyzer<'_> {
         if let SqlType::Composite(_) = to.element() {
             return self.composite_literal(text, to).map(|it| Some(Raw::Const(it)));
         }
-        if let Some(ty) = self.snapshot.enum_of(to) {
+        if let Some(ty) = self.snapshot.type_desc(to) {
             let format = FormatSettings { enums: Some(Arc::clone(ty) as _), ..Default::default() };
             let value = Datum::decode_text(to, text, &format)?;
             self.bind(|it| it.add_value(text, to, value.clone()));

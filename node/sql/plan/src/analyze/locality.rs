@@ -213,7 +213,7 @@ pub(super) fn default_region(
 ) -> Option<Datum> {
     let cast = column.default.as_deref()?.strip_prefix("CAST(")?.strip_prefix(REGION_DEFAULT)?;
     let cast = cast.strip_prefix(" AS ")?.strip_suffix(')')?;
-    let ty = catalog.enum_of(column.spec.ty).filter(|it| it.is_region_type)?;
+    let ty = catalog.type_desc(column.spec.ty).filter(|it| it.is_region_type)?;
     let region = catalog.regions(ty.database)?.or_primary(region);
     cast.ends_with(&ty.name).then(|| ty.datums().nth(ty.position(region)?))?
 }

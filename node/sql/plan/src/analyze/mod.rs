@@ -103,7 +103,7 @@ use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 pub use create_view::{new_condition, new_view};
 pub use early_needs::check_early_needs;
 pub use enums::{
-    find_domain, find_enum, named_enums, undefined_type, with_renamed_labels, with_renamed_types,
+    find_domain, find_type, named_types, undefined_type, with_renamed_labels, with_renamed_types,
 };
 pub use index::{add_index, is_index_name, readable_indexes};
 pub use inheritance::{Inheritance, inherited_primary_key};

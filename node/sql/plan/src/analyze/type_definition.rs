@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crdb_sql_catalog::type_forms::{AttributeDesc, DeclaredType, DomainCheck, DomainDesc};
-use crdb_sql_catalog::{CatalogData, ColumnDesc, EnumDesc};
+use crdb_sql_catalog::{CatalogData, ColumnDesc, TypeDesc};
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
@@ -12,7 +12,7 @@ use super::column::{is_serial, set_default};
 use super::context::AnalysisContext;
 use super::dialect::with_mark;
 use super::domains::{stored_spec, value_table};
-use super::enums::{column_type, named_enums, undefined_type, with_qualified_types};
+use super::enums::{column_type, named_types, undefined_type, with_qualified_types};
 use super::names::generated_name;
 
 /// The analyzer of the parts of one domain or composite type.
@@ -21,7 +21,7 @@ pub struct TypeDefiner<'a> {
     pub info: AnalysisContext<'a>,
     pub catalog: &'a CatalogData,
     /// The type, of which only the identity is read.
-    pub ty: &'a EnumDesc,
+    pub ty: &'a TypeDesc,
 }
 
 impl TypeDefiner<'_> {
@@ -36,7 +36,7 @@ impl TypeDefiner<'_> {
         }
         if spec.ty.element().is_oid() && spec.ty.element() != SqlType::Oid
             || spec.ty != spec.ty.vector_as_array()
-            || self.catalog.enum_of(spec.ty).is_some_and(|it| it.is_region_type)
+            || self.catalog.type_desc(spec.ty).is_some_and(|it| it.is_region_type)
         {
             return Err(SqlError::unsupported(format!("type {} as a part of another", spec.ty)));
         }
@@ -45,9 +45,9 @@ impl TypeDefiner<'_> {
 
     /// Returns how deep records and arrays are nested in the values of a type.
     fn value_depth(self, spec: TypeSpec) -> usize {
-        let parts = self.catalog.enum_of(spec.ty).filter(|it| !it.is_enum()).map(|it| {
+        let parts = self.catalog.type_desc(spec.ty).filter(|it| !it.is_enum()).map(|it| {
             let specs = BTreeSet::from_iter(it.part_types().map(|it| it.oid)).into_iter();
-            let types = specs.filter_map(|oid| self.catalog.type_by_oid(oid));
+            let types = specs.filter_map(|oid| self.catalog.sql_type_by_oid(oid));
             1 + types.map(|it| self.value_depth(TypeSpec::plain(it))).max().unwrap_or(0)
         });
         usize::from(spec.ty != spec.ty.element()) + parts.unwrap_or(0)
@@ -79,7 +79,7 @@ impl TypeDefiner<'_> {
     /// Analyzes a CREATE DOMAIN, without its CHECK constraints.
     pub fn domain(self, create: &ast::CreateDomain) -> Result<DomainDesc> {
         let base = self.part_type(&create.base, SqlState::DATATYPE_MISMATCH)?;
-        let inner = |it: &DomainDesc| self.catalog.enum_by_oid(it.base.oid)?.domain.as_ref();
+        let inner = |it: &DomainDesc| self.catalog.type_by_oid(it.base.oid)?.domain.as_ref();
         let chain = std::iter::successors(
             self.catalog.declared_type(base).and_then(|it| it.domain.as_ref()),
             |it| inner(it),
@@ -123,7 +123,7 @@ impl TypeDefiner<'_> {
         let condition = with_mark(info, condition);
         let expression = condition.to_string();
         // Their checks would run inside this one, in a time that grows exponentially.
-        if named_enums(catalog, ty.database, &expression).iter().any(|it| !it.is_enum()) {
+        if named_types(catalog, ty.database, &expression).iter().any(|it| !it.is_enum()) {
             let feature = "a cast to a domain or a composite type in the constraint of a domain";
             return Err(SqlError::unsupported(feature));
         }
@@ -147,7 +147,7 @@ impl TypeDefiner<'_> {
             let message = format!("constraint \"{name}\" for domain \"{of}\" already exists");
             return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
         }
-        let named = domain.sql().flat_map(|sql| named_enums(self.catalog, self.ty.database, sql));
+        let named = domain.sql().flat_map(|sql| named_types(self.catalog, self.ty.database, sql));
         let named = Vec::from_iter(named);
         if named.iter().any(|it| it.is_region_type)
             || self.uses_itself(named.iter().map(|it| it.id))

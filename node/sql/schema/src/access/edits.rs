@@ -9,7 +9,7 @@ use crdb_settings::Version;
 use crdb_sql_catalog::acl::{Acl, ObjectKind};
 use crdb_sql_catalog::role::{RoleDesc, RoleId, Roles, is_predefined};
 use crdb_sql_catalog::{
-    DatabaseDesc, EnumDesc, Object, ObjectInfo, Rights, SchemaDesc, SequenceDesc, TableDesc,
+    DatabaseDesc, Object, ObjectInfo, Rights, SchemaDesc, SequenceDesc, TableDesc, TypeDesc,
 };
 use crdb_sql_runtime::audit::{AuditEvent, ChangedNames};
 use crdb_sql_runtime::catalog_cache::Snapshot;
@@ -194,8 +194,8 @@ impl<'a> AccessEdits<'a> {
             {
                 let bytes = SequenceDesc::clone(sequence).with_acl(&acl).encode_descriptor();
                 change.writes.push((layout::descriptor_key(id), Some(bytes)));
-            } else if let Some(ty) = snapshot.enum_by_id(id).filter(|it| it.acl != acl) {
-                change.put_enum(&EnumDesc { acl, ..EnumDesc::clone(ty) });
+            } else if let Some(ty) = snapshot.type_by_id(id).filter(|it| it.acl != acl) {
+                change.put_type(&TypeDesc { acl, ..TypeDesc::clone(ty) });
             } else if let Some(schema) = snapshot.schema_by_id(id).filter(|it| it.acl != acl) {
                 change.put_schema(&SchemaDesc { acl, ..SchemaDesc::clone(schema) });
             }

@@ -4,7 +4,7 @@ use crdb_settings::Version;
 use crdb_sql_catalog::acl::ObjectKind;
 use crdb_sql_catalog::enums::EnumValue;
 use crdb_sql_catalog::regions::{Locality, REGION_TYPE, RegionState, Regions, no_regions_error};
-use crdb_sql_catalog::{Access, DatabaseDesc, EnumDesc, Need, Rights, duplicate_type};
+use crdb_sql_catalog::{Access, DatabaseDesc, Need, Rights, TypeDesc, duplicate_type};
 use crdb_sql_plan::analyze::{check_unplaced, placed_error, resolve_database};
 use crdb_sql_runtime::audit::AuditEvent;
 use crdb_sql_runtime::catalog_cache::Snapshot;
@@ -35,7 +35,7 @@ pub(super) enum Author<'a> {
 
 impl Change {
     /// Gives the region type a value for each of `regions`, in the order of their names.
-    fn add_region_values(&mut self, ty: &mut EnumDesc, regions: &Regions) -> Result<()> {
+    fn add_region_values(&mut self, ty: &mut TypeDesc, regions: &Regions) -> Result<()> {
         for label in regions.names() {
             let Err(at) = ty.values.binary_search_by(|it| it.label.as_str().cmp(label)) else {
                 continue;
@@ -50,16 +50,16 @@ impl Change {
         Ok(())
     }
 
-    fn new_region_type(&mut self, database: &DatabaseDesc, schema: u64) -> EnumDesc {
+    fn new_region_type(&mut self, database: &DatabaseDesc, schema: u64) -> TypeDesc {
         let owner = database.access.database.owner();
-        EnumDesc {
-            id: self.take_enum_id(),
+        TypeDesc {
+            id: self.take_type_id(),
             acl: database.access.new_acl((database.id, schema), ObjectKind::Type, owner),
             database: database.id,
             schema,
             name: REGION_TYPE.to_owned(),
             is_region_type: true,
-            ..EnumDesc::default()
+            ..TypeDesc::default()
         }
     }
 
@@ -68,7 +68,7 @@ impl Change {
         let Some(regions) = &database.regions else { return Ok(()) };
         let mut ty = self.new_region_type(database, database.id);
         self.add_region_values(&mut ty, regions)?;
-        self.put_enum(&ty);
+        self.put_type(&ty);
         Ok(())
     }
 }
@@ -79,12 +79,12 @@ impl TableEdits<'_> {
         let snapshot = self.snapshot;
         let known = snapshot.region_type(database.id);
         let mut ty = match known {
-            Some(ty) => EnumDesc::clone(ty),
+            Some(ty) => TypeDesc::clone(ty),
             None => self.change.new_region_type(database, schema_for_type(snapshot, database)?),
         };
         self.change.add_region_values(&mut ty, &regions)?;
         if known.is_none_or(|known| **known != ty) {
-            self.change.put_enum(&ty);
+            self.change.put_type(&ty);
         }
         if database.regions.as_ref().is_none_or(|old| old.all != regions.all) {
             for table in snapshot.tables(database.id) {
@@ -108,7 +108,7 @@ fn schema_for_type(snapshot: &Snapshot, database: &DatabaseDesc) -> Result<u64> 
             format!("the type {REGION_TYPE} needs the schema \"{PUBLIC}\", which does not exist");
         SqlError::new(SqlState::INVALID_SCHEMA_NAME, message)
     })?;
-    let is_taken = snapshot.resolve_enum(schema.id, REGION_TYPE).is_some()
+    let is_taken = snapshot.resolve_type(schema.id, REGION_TYPE).is_some()
         || snapshot.has_relation(schema.id, REGION_TYPE);
     if is_taken { Err(duplicate_type(REGION_TYPE)) } else { Ok(schema.id) }
 }

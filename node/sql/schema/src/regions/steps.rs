@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crdb_keys::Span;
 use crdb_sql_catalog::regions::{Region, RegionState};
-use crdb_sql_catalog::{CatalogData, DatabaseDesc, EnumDesc, TableDesc, ZoneObject};
+use crdb_sql_catalog::{CatalogData, DatabaseDesc, TableDesc, TypeDesc, ZoneObject};
 use crdb_sql_runtime::kv::{Batch, sql};
 use crdb_value::names::quote_literal;
 use crdb_value::{Result, SqlError, SqlState};
@@ -178,7 +178,7 @@ impl TableEdits<'_> {
             true => self.edit_database(database, |it| it.regions = None),
             false => self.set_regions(database, regions.clone())?,
         }
-        let mut ty = EnumDesc::clone(ty);
+        let mut ty = TypeDesc::clone(ty);
         ty.values.retain(|it| it.label != name);
         match user_of_value(snapshot, &ty, name) {
             Some(user) => self.notices.push(format!(
@@ -186,8 +186,8 @@ impl TableEdits<'_> {
                 ty.name,
                 quote_literal(name)
             )),
-            None if regions.all.is_empty() => self.change.remove_enum(&ty),
-            None => self.change.put_enum(&ty),
+            None if regions.all.is_empty() => self.change.remove_type(&ty),
+            None => self.change.put_type(&ty),
         }
         Ok(())
     }
@@ -211,7 +211,7 @@ impl TableEdits<'_> {
 }
 
 /// Describes an object that may hold or name the value `label` of the region type.
-fn user_of_value(catalog: &CatalogData, ty: &EnumDesc, label: &str) -> Option<String> {
+fn user_of_value(catalog: &CatalogData, ty: &TypeDesc, label: &str) -> Option<String> {
     let literal = quote_literal(label);
     let uses = |table: &&Arc<TableDesc>| {
         let mut columns = table.columns.iter().enumerate();

@@ -208,7 +208,7 @@ impl Drafter<'_> {
         // Only an interval is read by its modifier. Any other value is fitted when it is assigned.
         let is_refitted = from == SqlType::Interval && old.spec != column.spec;
         if found != from && (is_refitted || from != new && !(from.is_string() && new.is_string())) {
-            let schema = self.catalog.enum_of(from).map(|it| self.catalog.schema_name(it.schema));
+            let schema = self.catalog.type_desc(from).map(|it| self.catalog.schema_name(it.schema));
             let schema = schema.map(|it| quote_ident(it) + ".").unwrap_or_default();
             let name = if is_refitted { old.spec.format_name() } else { cast_name(from) };
             e = parse_stored(&format!("{inner}::{schema}{name}"))?;
