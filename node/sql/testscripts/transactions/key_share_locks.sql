@@ -157,3 +157,28 @@ a> COMMIT
 b.
 b> DELETE FROM kept
 b> COMMIT
+
+-- A parent's deletion waits for that of its child, also without an index, and if it is deferred.
+a> CREATE TABLE owner (k INT PRIMARY KEY)
+a> CREATE TABLE pet (k INT PRIMARY KEY, o INT REFERENCES owner DEFERRABLE)
+a> INSERT INTO owner VALUES (1), (2), (3)
+a> INSERT INTO pet VALUES (1, 1), (2, 2), (3, 3)
+a> BEGIN ISOLATION LEVEL READ COMMITTED
+a> DELETE FROM pet WHERE k = 1
+b& DELETE FROM owner WHERE k = 1
+a> COMMIT
+b.
+a> BEGIN ISOLATION LEVEL READ COMMITTED
+a> DELETE FROM pet WHERE k = 2
+b& DELETE FROM owner WHERE k = 2
+a> ROLLBACK
+b.
+a> BEGIN ISOLATION LEVEL READ COMMITTED
+a> DELETE FROM pet WHERE k = 3
+b> BEGIN ISOLATION LEVEL READ COMMITTED
+b> SET CONSTRAINTS ALL DEFERRED
+b> DELETE FROM owner WHERE k = 3
+b& COMMIT
+a> COMMIT
+b.
+b> TABLE owner

@@ -19,7 +19,9 @@ use crdb_sql_expr::row_memory;
 use crdb_sql_plan::physical::{KeyProbe, Reference, TableRules, WriteRules};
 use crdb_value::{Datum, Result, Row, RowMap, SqlError, cast};
 
-use super::foreign_key::{Partitions, ProbeScan, check_at_end, check_before_actions, check_early};
+use super::foreign_key::{
+    Partitions, ProbeScan, check_at_end, check_before_actions, check_early, values_per_scan,
+};
 use super::rows::{complete_row, leaves_partition};
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
@@ -118,7 +120,7 @@ fn key_chunks(
     probe: &KeyProbe,
     changes: &[(Row, Option<Row>)],
 ) -> Vec<Vec<Row>> {
-    let size = if probe.lookup.is_some() { ctx.limits.lookup_keys } else { usize::MAX };
+    let size = values_per_scan(ctx, probe);
     changes.chunks(size).map(|chunk| chunk.iter().map(|(old, _)| old.clone()).collect()).collect()
 }
 
@@ -154,7 +156,6 @@ impl TableUpdates {
     ) -> Result<()> {
         match step {
             KeyStep::Restrict(mut checks) => {
-                Box::pin(checks.wait_for_referencing(ctx)).await?;
                 checks.retain_suspects(ctx).await?;
                 // An earlier action may have changed a column that it shares with this key.
                 if !checks.values.is_empty() && !self.rows.is_empty() {

@@ -105,6 +105,11 @@ impl<'p> ProbeScan<'p> {
     }
 }
 
+/// Returns how many values one scan looks for. Without an index, each scan reads the whole table.
+pub(super) fn values_per_scan(ctx: &ExecCtx<'_>, probe: &KeyProbe) -> usize {
+    if probe.lookup.is_some() { ctx.limits.lookup_keys } else { usize::MAX }
+}
+
 /// Passes rows to `found` until each of `values` has had one, and returns the values that no row
 /// has. It reads other regions only for those that the gateway's region lacks.
 pub(super) async fn find_rows(
@@ -113,14 +118,12 @@ pub(super) async fn find_rows(
     values: &[Row],
     mut found: impl FnMut(&Row),
 ) -> Result<RowSet> {
-    // Without an index, every probe reads the whole table.
-    let per_scan = if probe.lookup.is_some() { ctx.limits.lookup_keys } else { usize::MAX };
     let passes: &[Partitions] = match probe.lookup.is_some() && !scan.local_spans.is_empty() {
         true => &[Partitions::Local, Partitions::Remote],
         false => &[Partitions::All],
     };
     let mut missing: RowSet = values.iter().cloned().collect();
-    for chunk in values.chunks(per_scan) {
+    for chunk in values.chunks(values_per_scan(ctx, probe)) {
         for partitions in passes {
             let wanted = Vec::from_iter(chunk.iter().filter(|it| missing.contains(*it)).cloned());
             let mut rows = ProbeScan::new(ctx, probe, scan, (wanted, *partitions)).await?;
@@ -171,14 +174,14 @@ pub(super) async fn retain_orphans(
 }
 
 /// Returns the primary key of one row for each of `values` that has any. The commit does not
-/// validate this read. The probe must have an index.
+/// validate this read.
 async fn find_row_keys(
     ctx: &mut ExecCtx<'_>,
     probe: &KeyProbe,
     values: &[Row],
 ) -> Result<RowMap<Key>> {
     let mut scan = probe.scan.clone();
-    scan.filter = None;
+    scan.filter = scan.filter.filter(|_| probe.lookup.is_none());
     for (at, needed) in scan.needed.iter_mut().enumerate() {
         *needed |= probe.scan.table.is_key_column(at);
     }
@@ -262,19 +265,31 @@ async fn retain_new_orphans(
 }
 
 impl KeyChecks {
-    /// Waits for the transactions that are deleting rows which reference a removed value, and
-    /// restarts the statement if one of them commits. The check would fail on those rows.
-    pub(super) async fn wait_for_referencing(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    /// Waits for the transactions that are deleting rows which reference a removed value. The check
+    /// would fail on those rows. Returns the keys of the rows that it has locked.
+    async fn lock_referencing(&self, ctx: &mut ExecCtx<'_>, values: &[Row]) -> Result<Vec<Key>> {
         let (probe, table) = (&self.key.child, &self.key.child.scan.table);
-        let applies = self.event != KeyEvent::Referenced && probe.lookup.is_some();
-        if !(applies && shares_keys(ctx, table)? && can_restart(ctx)?) {
+        if self.event == KeyEvent::Referenced || !shares_keys(ctx, table)? {
+            return Ok(Vec::new());
+        }
+        let mut rows = Vec::from_iter(find_row_keys(ctx, probe, values).await?.into_values());
+        rows.sort();
+        for chunk in rows.chunks(ctx.limits.lookup_keys) {
+            lock_shared(ctx, table, chunk, LockWait::Block).await?;
+        }
+        Ok(rows)
+    }
+
+    /// Restarts the statement if a referencing row that [`Self::retain_suspects`] has found is
+    /// deleted by another transaction, after waiting for that.
+    async fn wait_for_referencing(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        if !can_restart(ctx)? {
             return Ok(());
         }
-        for chunk in self.values.chunks(ctx.limits.lookup_keys) {
-            let mut rows = Vec::from_iter(find_row_keys(ctx, probe, chunk).await?.into_values());
-            rows.sort();
-            lock_shared(ctx, table, &rows, LockWait::Block).await?;
-            check_unchanged(ctx, &rows).await?;
+        for values in self.values.chunks(values_per_scan(ctx, &self.key.child)) {
+            for rows in self.lock_referencing(ctx, values).await?.chunks(ctx.limits.lookup_keys) {
+                check_unchanged(ctx, rows).await?;
+            }
         }
         Ok(())
     }
@@ -291,6 +306,9 @@ impl KeyChecks {
 
     /// Completes the check after [`Self::retain_suspects`].
     pub(super) async fn check_suspects(mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        if !self.values.is_empty() {
+            Box::pin(self.wait_for_referencing(ctx)).await?;
+        }
         match self.event {
             KeyEvent::Restricted => {}
             KeyEvent::Removed => retain_orphans(ctx, &self.key, &mut self.values).await?,
@@ -474,7 +492,6 @@ pub(super) async fn check_before_actions(
     for mut checks in due {
         ctx.foreign_keys.bytes -= checks.bytes();
         ctx.txn.renew_snapshot()?;
-        Box::pin(checks.wait_for_referencing(ctx)).await?;
         checks.retain_suspects(ctx).await?;
         checks.check_suspects(ctx).await?;
     }
@@ -490,9 +507,6 @@ pub(super) async fn check_at_end(
     all.extend(std::mem::take(&mut ctx.foreign_keys.checks).into_values());
     all.sort_by_key(|checks| (checks.event, checks.key.desc.oid));
     for mut checks in all {
-        if !deferred.as_deref().is_some_and(|deferred| deferred.defers(&checks)) {
-            Box::pin(checks.wait_for_referencing(ctx)).await?;
-        }
         checks.retain_suspects(ctx).await?;
         match deferred.as_deref_mut().filter(|deferred| deferred.defers(&checks)) {
             Some(deferred) => deferred.add(checks, ctx.limits.memory_bytes)?,
@@ -517,6 +531,12 @@ pub async fn check_deferred(
                 event: kept.event,
                 values: kept.values.clone(),
             };
+            // A commit does not restart, but these checks can take a new snapshot after the wait.
+            for values in kept.values.chunks(values_per_scan(ctx, &kept.key.child)) {
+                if !Box::pin(kept.lock_referencing(ctx, values)).await?.is_empty() {
+                    ctx.txn.renew_snapshot()?;
+                }
+            }
             checks.retain_suspects(ctx).await?;
             checks.check_suspects(ctx).await?;
         }
