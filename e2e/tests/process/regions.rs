@@ -222,16 +222,21 @@ async fn a_table_is_restored_into_the_same_regions_unless_it_places_itself() -> 
         "INSERT INTO t (k, crdb_region) VALUES (1, 'west')",
         "CREATE TABLE defaultdb.placed (k INT PRIMARY KEY)",
         "ALTER TABLE defaultdb.placed CONFIGURE ZONE USING constraints = '[+region=west]'",
-        "BACKUP TABLE t, defaultdb.placed INTO 'file:///b'",
+        "CREATE TABLE defaultdb.events (day DATE) PARTITION BY RANGE (day)",
+        "BACKUP TABLE t, defaultdb.placed, defaultdb.events INTO 'file:///b'",
         "CREATE DATABASE other PRIMARY REGION west REGIONS europe, east",
         "RESTORE TABLE app.t FROM LATEST IN 'file:///b' WITH into_db = 'other'",
     ] {
         client.batch_execute(statement).await.context(statement)?;
     }
     ensure!(cluster.gateway(0)?.query_value("SELECT crdb_region FROM other.t").await? == "west");
-    let placed = "RESTORE TABLE defaultdb.placed FROM LATEST IN 'file:///b' WITH into_db = 'other'";
-    let error = client.batch_execute(placed).await.err().context("the table was restored")?;
-    ensure!(error.code().is_some_and(|it| it.code() == "42P12"), "{error:?}");
+    for (table, code) in [("placed", "42P12"), ("events", "0A000")] {
+        let restore = format!(
+            "RESTORE TABLE defaultdb.{table} FROM LATEST IN 'file:///b' WITH into_db = 'other'"
+        );
+        let error = client.batch_execute(&restore).await.err().context("the table was restored")?;
+        ensure!(error.code().is_some_and(|it| it.code() == code), "{error:?}");
+    }
     Ok(())
 }
 

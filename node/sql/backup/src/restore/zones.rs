@@ -159,6 +159,10 @@ pub(super) fn region_zones(
         let Some(table) = object.table().filter(|it| after.regions(it.database).is_some()) else {
             continue;
         };
+        if table.is_partitioned_table() {
+            return Err(SqlError::unsupported("partitioned tables in a multi-region database")
+                .with_hint("Restore the table into a database without regions."));
+        }
         let is_partitioned =
             !table.primary.partitioning.partitions.is_empty() && !table.is_regional_by_row();
         if is_partitioned || own.get(&object.path().id()).is_some_and(ZoneConfig::sets_placement) {

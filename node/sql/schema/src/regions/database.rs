@@ -130,6 +130,10 @@ fn check_convertible(snapshot: &Snapshot, database: &DatabaseDesc) -> Result<()>
     if snapshot.zones.record(database.id).is_some_and(|it| it.sets_placement()) {
         return Err(placed_error(&format!("DATABASE {}", quote_ident(&database.name))));
     }
+    if let Some(table) = snapshot.tables(database.id).find(|it| it.is_partitioned_table()) {
+        return Err(SqlError::unsupported("partitioned tables in a multi-region database")
+            .with_hint(format!("Drop \"{}\" after detaching its partitions.", table.name)));
+    }
     snapshot.tables(database.id).try_for_each(|table| check_unplaced(snapshot, table))
 }
 
