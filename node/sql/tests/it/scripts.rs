@@ -61,6 +61,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "roles",
     "row_security",
     "schemas",
+    "sequence_order",
     "sequences",
     "show_elements",
     "stored_dialects",
@@ -150,5 +151,6 @@ scripts! {
     language_collations
     collations cursors grouping_sets named_objects_and_ddl named_statements nested_statements row_assignments
     merge writes_in_with pushdown evaluation_counts planner_rewrites valid_forms
+    sequence_order
     column_privileges privilege_escapes role_settings row_security
 }

@@ -18,6 +18,12 @@ use crate::build::build;
 
 /// Runs an UPDATE.
 pub(super) async fn run_update(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
+    let mut outcome = update_rows(ctx, plan).await?;
+    outcome.finish_returning(ctx, plan.returning_calls.as_deref(), 0).await?;
+    Ok(outcome)
+}
+
+async fn update_rows(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
     if let Some(routing) = &plan.rules.routing {
         return RoutedChange::update(plan, routing).run(ctx).boxed().await;
     }
@@ -125,6 +131,12 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
 
 /// Runs a DELETE.
 pub(super) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
+    let mut outcome = delete_rows(ctx, plan).await?;
+    outcome.finish_returning(ctx, plan.returning_calls.as_deref(), 0).await?;
+    Ok(outcome)
+}
+
+async fn delete_rows(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
     if let Some(routing) = &plan.rules.routing {
         return RoutedChange::delete(plan, routing).run(ctx).boxed().await;
     }

@@ -6,13 +6,15 @@ use std::collections::BTreeSet;
 use crdb_keys::Key;
 use crdb_sql_catalog::encoding::has_exact_keys;
 use crdb_sql_plan::physical::{
-    ApplyItem, ApplyKind, BlockingFn, Conflict, InsertPlan, Plan, RegionSource, TableRules,
+    ApplyItem, ApplyKind, BlockingFn, Conflict, InsertOrder, InsertPlan, Plan, RegionSource,
+    TableRules,
 };
 use crdb_value::{Datum, Result, Row};
 use futures::FutureExt as _;
 
 use super::cascade::relieve_queue;
 use super::conflict::{WrittenKeys, conflicts_locally, resolve_conflicts};
+use super::ordered_rows::OrderedRows;
 use super::policy::{CheckedRow, check_policies};
 use super::regions::{infer_regions, lock_unique_keys};
 use super::routed_insert::insert_routed;
@@ -24,10 +26,21 @@ use crate::build::build;
 
 /// Runs an INSERT or UPSERT.
 pub(super) async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
+    let mut outcome = insert_source(ctx, plan).await?;
+    if plan.order == InsertOrder::Batches {
+        outcome.finish_returning(ctx, plan.returning_calls.as_deref(), 0).await?;
+    }
+    Ok(outcome)
+}
+
+async fn insert_source(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
     if let Some(routing) = &plan.rules.routing {
         return insert_routed(ctx, plan, routing, can_stream(plan)).boxed().await;
     }
     let mut seen = WrittenKeys::of_earlier_parts(ctx, plan).await?;
+    if plan.order != InsertOrder::Batches {
+        return insert_ordered(ctx, plan, seen).boxed().await;
+    }
     if can_stream(plan) {
         return insert_streaming(ctx, plan, seen).await;
     }
@@ -126,6 +139,30 @@ async fn insert_streaming(
     Ok(outcome)
 }
 
+/// Inserts rows that get their values one after the other.
+async fn insert_ordered(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    mut seen: WrittenKeys,
+) -> Result<WriteOutcome> {
+    let streams = can_stream(plan);
+    let mut source = OrderedRows::start(ctx, plan, streams).await?;
+    let mut outcome = WriteOutcome::default();
+    while let Some(filled) = source.next(ctx).await? {
+        let rows = new_rows(ctx, plan, filled).await?;
+        let WriteOutcome { count, rows, .. } =
+            insert_rows(ctx, plan, rows, false, &mut seen).await?;
+        outcome.count += count;
+        let first = outcome.rows.len();
+        outcome.rows.extend(rows);
+        outcome.finish_returning(ctx, plan.returning_calls.as_deref(), first).await?;
+        if streams {
+            relieve_queue(ctx, &plan.rules, false).await?;
+        }
+    }
+    Ok(outcome)
+}
+
 /// Builds table rows from the rows of the source query and the defaults.
 pub(super) async fn with_defaults(
     ctx: &mut ExecCtx<'_>,
@@ -156,14 +193,13 @@ pub(super) async fn with_defaults(
     Ok(filled)
 }
 
-/// Builds full table rows and their keys from the rows of the source query.
+/// Completes and checks rows that have their defaults, and returns them with their keys.
 async fn new_rows(
     ctx: &mut ExecCtx<'_>,
     plan: &InsertPlan,
-    input: Vec<Row>,
+    mut filled: Vec<Row>,
 ) -> Result<Vec<(Key, Row)>> {
-    let (table, mut rows) = (&plan.table, Vec::with_capacity(input.len()));
-    let mut filled = with_defaults(ctx, plan, input).await?;
+    let (table, mut rows) = (&plan.table, Vec::with_capacity(filled.len()));
     let is_defaulted = |it: &&RegionSource| plan.sources.get(it.column).is_none_or(Option::is_none);
     if let Some(source) = plan.rules.target.region_source.as_deref().filter(is_defaulted) {
         Box::pin(infer_regions(ctx, source, &mut filled)).await?;
@@ -189,7 +225,8 @@ async fn insert_input(
     autocommit: bool,
     seen: &mut WrittenKeys,
 ) -> Result<WriteOutcome> {
-    let rows = new_rows(ctx, plan, input).await?;
+    let filled = with_defaults(ctx, plan, input).await?;
+    let rows = new_rows(ctx, plan, filled).await?;
     insert_rows(ctx, plan, rows, autocommit, seen).await
 }
 

@@ -25,6 +25,7 @@ mod entries;
 mod foreign_key;
 mod insert;
 mod merge;
+mod ordered_rows;
 mod policy;
 mod problem;
 mod regions;

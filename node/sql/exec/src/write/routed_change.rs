@@ -62,7 +62,7 @@ impl<'p> RoutedChange<'p> {
     }
 
     pub(super) fn delete(plan: &'p DeletePlan, routing: &'p Routing) -> Self {
-        let DeletePlan { table, rules, query, returning } = plan;
+        let DeletePlan { table, rules, query, returning, .. } = plan;
         Self { table, rules, routing, query, update: None, returning: returning.as_deref() }
     }
 

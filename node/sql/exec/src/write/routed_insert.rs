@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use crdb_keys::Key;
-use crdb_sql_plan::physical::{Conflict, InsertPlan, Routing};
+use crdb_sql_plan::physical::{Conflict, InsertOrder, InsertPlan, Routing};
 use crdb_value::{Result, Row, SqlError};
 
 use super::cascade::relieve_queue;
 use super::conflict::WrittenKeys;
 use super::insert::{insert_rows, with_defaults};
+use super::ordered_rows::OrderedRows;
 use super::routing::{partition_at, record_writes, route};
 use super::rows::WriteOutcome;
 use crate::ExecCtx;
@@ -41,6 +42,18 @@ pub(super) async fn insert_routed(
     ctx.txn.autocommit = false;
     let mut insert =
         RoutedInsert { plan, routing, seen: BTreeMap::new(), outcome: WriteOutcome::default() };
+    if plan.order != InsertOrder::Batches {
+        let mut source = OrderedRows::start(ctx, plan, streams).await?;
+        while let Some(filled) = source.next(ctx).await? {
+            let first = insert.outcome.rows.len();
+            insert.write_filled(ctx, filled).await?;
+            insert.outcome.finish_returning(ctx, plan.returning_calls.as_deref(), first).await?;
+            if streams {
+                relieve_queue(ctx, &plan.rules, false).await?;
+            }
+        }
+        return Ok(insert.outcome);
+    }
     if !streams {
         let input = ctx.run_query(&plan.query).await?;
         return insert.write(ctx, input).await.map(|()| insert.outcome);
@@ -55,13 +68,18 @@ pub(super) async fn insert_routed(
 }
 
 impl RoutedInsert<'_> {
-    /// Inserts a batch, and keeps its order in the rows of RETURNING.
     async fn write(&mut self, ctx: &mut ExecCtx<'_>, input: Vec<Row>) -> Result<()> {
+        let filled = with_defaults(ctx, self.plan, input).await?;
+        self.write_filled(ctx, filled).await
+    }
+
+    /// Inserts rows that have their defaults, and keeps their order in the rows of RETURNING.
+    async fn write_filled(&mut self, ctx: &mut ExecCtx<'_>, filled: Vec<Row>) -> Result<()> {
         let (plan, routing) = (self.plan, self.routing);
         // A returned row's position is unknown after a skipped one, except among adjacent rows.
         let needs_runs = plan.returning.is_some() && !matches!(plan.conflict, Conflict::Fail);
         let (mut groups, mut run) = (BTreeMap::<_, Group>::new(), (0, 0));
-        for (position, wide) in with_defaults(ctx, plan, input).await?.into_iter().enumerate() {
+        for (position, wide) in filled.into_iter().enumerate() {
             ctx.yield_budget.spend().await?;
             let (at, row) = route(ctx, (&plan.table, routing), &plan.new_checks, &wide).await?;
             let key = ctx.row_key(&partition_at(routing, at)?.rules.table, &row)?;

@@ -10,12 +10,16 @@ use crdb_sql_catalog::encoding::{
     is_released_value,
 };
 use crdb_sql_expr::{Expr, eval_all};
-use crdb_sql_plan::physical::{AlterationRules, RowConversion, TableRules};
+use crdb_sql_plan::physical::{
+    AlterationRules, ApplyItem, ReturningCalls, RowConversion, TableRules,
+};
 use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState, SqlTimestamp};
 
 use super::computed::compute_columns;
 use super::unique::unique_violation;
 use crate::ExecCtx;
+use crate::apply::apply;
+use crate::build::build;
 use crate::txn::NewKeys;
 
 /// The result of a writing statement.
@@ -209,6 +213,28 @@ pub(super) fn assigned(
         }
     }
     Ok(new)
+}
+
+impl WriteOutcome {
+    /// Runs the second step of RETURNING, if there is one, for the rows from `first` on.
+    pub(super) async fn finish_returning(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        step: Option<&ReturningCalls>,
+        first: usize,
+    ) -> Result<()> {
+        let Some(ReturningCalls { calls, items }) = step else { return Ok(()) };
+        let rows = self.rows.get_mut(first..).unwrap_or_default();
+        let draws = calls.iter().filter_map(ApplyItem::drawn_sequence).collect();
+        Box::pin(ctx.reserve_values(draws, rows.len())).await?;
+        for row in rows {
+            ctx.yield_budget.spend().await?;
+            let input = Box::pin(apply(ctx, std::mem::take(row), calls, build)).await?;
+            *row = eval_all(items, &ctx.eval(), &input)?;
+            ctx.hold_row(row)?;
+        }
+        Ok(())
+    }
 }
 
 pub(super) async fn evaluate_returning(

@@ -16,6 +16,7 @@ use super::Analyzer;
 use super::operands::Operands;
 use super::raw::{Raw, SharedOperands, Typed, Unplanned, has_aggregate, has_srf};
 use super::scope::{Clause, Scope};
+use super::sequence_calls::call_of;
 use super::types::{check_ordered, common_type};
 use crate::physical::{AdvisoryMode, BlockingFn, LockWait, SizedPart, WindowFunction};
 
@@ -168,6 +169,7 @@ impl Analyzer<'_> {
                 let is_free = self.resolve_sequence(name, function)?;
                 args.extend(is_free.then_some(Raw::Const(Datum::Bool(true))));
             }
+            self.calls.push(call_of(function, &args));
             return Ok(Typed::new(Raw::Unplanned(Unplanned::Call(function), args), result));
         }
         let resolved = match resolve(self.plain_call(name, &types)) {

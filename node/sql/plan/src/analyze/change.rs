@@ -13,12 +13,14 @@ use crdb_value::Result;
 
 use super::Analyzer;
 use super::collate::ordered;
+use super::effects::defer_subqueries;
 use super::join::check_aliases;
 use super::raw::{Raw, lower};
+use super::returning::{Returning, bind_returning};
 use super::row_security::PolicyUse;
 use super::rules::Changes;
 use super::scope::{Clause, Scope, rename_scope, table_scope};
-use super::write::{Output, bind_returning, column_ids};
+use super::write::{Output, column_ids};
 use crate::logical::scalar::columns_of;
 use crate::logical::{ColumnId, Join, Locking, Node, Op, Subplan, TableScan};
 use crate::optimize::bind_to;
@@ -126,12 +128,17 @@ impl Analyzer<'_> {
         let table = Arc::clone(&rows.table);
         let mut sets = self.assignments(&table, &mut rows.scope, &update.assignments)?;
         self.order_and_limit(&mut rows, &update.order_by, update.limit.as_ref())?;
-        let (returning, columns) = self.write_returning(&mut rows.scope, &update.returning)?;
+        let Returning { exprs: returning, second_step: returning_calls, calls, columns } =
+            self.write_returning(&mut rows.scope, &update.returning)?;
         let reads = self.reads_target(&table, &rows.scope);
         let assigned: Vec<usize> = sets.iter().map(|(at, _)| *at).collect();
         self.needs.add_relation((self.run_as, table.id, UPDATE), column_ids(&table, &assigned));
         let mut plan = self.plan_rows(rows, &PolicyUse::UPDATE.with_reads(reads))?;
+        if self.has_postgres_overloads() {
+            defer_subqueries(sets.iter_mut().map(|(_, e)| e))?;
+        }
         plan.node = self.plan_subqueries(plan.node, sets.iter_mut().map(|(_, e)| e))?;
+        self.check_change_calls(&plan.node, &calls)?;
         let sets: Vec<(usize, Expr)> =
             sets.into_iter().map(|(at, e)| Ok((at, lower(e)?))).collect::<Result<_>>()?;
         let layout =
@@ -146,7 +153,7 @@ impl Analyzer<'_> {
             .into_iter()
             .map(|(at, e)| Ok((at, bind_to(e, &layout)?)))
             .collect::<Result<_>>()?;
-        let plan = UpdatePlan { table, rules, query, sets, new_checks, returning };
+        let plan = UpdatePlan { table, rules, query, sets, new_checks, returning, returning_calls };
         Ok((StatementPlan::Update(Box::new(plan)), columns))
     }
 
@@ -156,11 +163,13 @@ impl Analyzer<'_> {
         let mut rows = self.target_rows(target, &delete.using, delete.filter.as_ref())?;
         let table = Arc::clone(&rows.table);
         self.order_and_limit(&mut rows, &delete.order_by, delete.limit.as_ref())?;
-        let (returning, columns) = self.write_returning(&mut rows.scope, &delete.returning)?;
+        let Returning { exprs: returning, second_step: returning_calls, calls, columns } =
+            self.write_returning(&mut rows.scope, &delete.returning)?;
         let reads = self.reads_target(&table, &rows.scope);
         // Policies do not apply to TRUNCATE.
         let uses = if truncates { Vec::new() } else { PolicyUse::DELETE.with_reads(reads) };
         let mut plan = self.plan_rows(rows, &uses)?;
+        self.check_change_calls(&plan.node, &calls)?;
         let layout = append_read(&mut plan, returning.iter().flatten());
         if scoped {
             self.ctes.pop();
@@ -168,7 +177,7 @@ impl Analyzer<'_> {
         let (query, returning) = (self.finish(plan)?, bind_returning(returning, &layout)?);
         let rules =
             self.target_rules(&table, Changes { deletes: true, truncates, ..Changes::default() })?;
-        let plan = DeletePlan { table, rules, query, returning };
+        let plan = DeletePlan { table, rules, query, returning, returning_calls };
         Ok((StatementPlan::Delete(Box::new(plan)), columns))
     }
 }

@@ -3,7 +3,7 @@
 use crdb_sql_catalog::columns::ROW_ID_DEFAULT;
 use crdb_sql_catalog::{
     CatalogData, ColumnDesc, IdentityKind, NewTable, SequenceDesc, SequenceOwner, TableDesc,
-    TableName, dialect_mark, duplicate_relation,
+    TableName, dialect_mark, duplicate_relation, split_relation_name,
 };
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
@@ -43,6 +43,36 @@ pub(super) fn is_serial(ty: &ast::TypeName) -> bool {
 /// Whether a new column gets a sequence of its own.
 pub(super) fn needs_sequence(info: AnalysisContext<'_>, def: &ast::ColumnDef) -> bool {
     def.identity.is_some() || is_serial(&def.ty) && info.env.dialect.rules().has_serial_sequences
+}
+
+/// Rewords the `error` of a column whose default names a sequence of its own CREATE TABLE.
+pub(super) fn own_sequence_error(
+    info: AnalysisContext<'_>,
+    (create, table): (&ast::CreateTable, &TableName),
+    def: &ast::ColumnDef,
+    error: SqlError,
+) -> SqlError {
+    let is_own = |name: String| {
+        create.columns.iter().filter(|it| needs_sequence(info, it)).any(|it| {
+            name == generated_name(info, &table.name, [it.name.as_str()], "seq", |_: &str| false)
+        })
+    };
+    let mut names_own = false;
+    if let Some(default) = &def.default {
+        default.clone().visit(&mut |part: &mut ast::Expr| {
+            if let ast::Expr::Literal(ast::Literal::String(text), _) = part {
+                names_own |= split_relation_name(text).pop().is_some_and(is_own);
+            }
+        });
+    }
+    if error.code != SqlState::UNDEFINED_TABLE || !names_own {
+        return error;
+    }
+    let error = match info.env.dialect.rules().has_postgres_overloads {
+        true => SqlError::unsupported("a default that uses a sequence of its own CREATE TABLE"),
+        false => error,
+    };
+    error.with_hint("Add the default with ALTER TABLE afterwards.")
 }
 
 pub(super) fn identity_type_error() -> SqlError {

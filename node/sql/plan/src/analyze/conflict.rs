@@ -10,6 +10,7 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::Analyzer;
 use super::dialect::stored_forms;
+use super::effects::defer_subqueries;
 use super::index::INDEX_EXPRESSION;
 use super::raw::lower;
 use super::scope::{Clause, Place, Scope, rename_scope, table_scope};
@@ -80,6 +81,9 @@ impl Analyzer<'_> {
             None => None,
         };
         self.need_reads(&scope.columns);
+        if self.has_postgres_overloads() {
+            defer_subqueries(sets.iter_mut().map(|(_, e)| e).chain(&mut filter))?;
+        }
         let (mut set_row, mut filter_row) = (scope.ids(), scope.ids());
         let set_subqueries = self.row_items(sets.iter_mut().map(|(_, e)| e), &mut set_row)?;
         let filter_subqueries = self.row_items(&mut filter, &mut filter_row)?;

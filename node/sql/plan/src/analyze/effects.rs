@@ -24,6 +24,11 @@ pub(super) fn defer_guarded_subqueries<'a>(
     Ok(())
 }
 
+/// Makes all uncorrelated subqueries with side effects in a list run at their first use.
+pub(super) fn defer_subqueries<'a>(list: impl IntoIterator<Item = &'a mut Raw>) -> Result<()> {
+    list.into_iter().filter(|e| has_effects(e)).try_for_each(|e| defer(e, true, &mut true))
+}
+
 /// Defers the subqueries that are guarded, and all after one of them, which keeps their order.
 fn defer(e: &mut Raw, is_guarded: bool, has_deferred: &mut bool) -> Result<()> {
     let branches = matches!(e, Raw::Case { .. } | Raw::Coalesce(_) | Raw::And(..) | Raw::Or(..));

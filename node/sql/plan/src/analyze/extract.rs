@@ -21,8 +21,9 @@ use crate::rewrite::cannot_fail;
 #[derive(Default)]
 struct Items {
     items: Vec<Item>,
-    /// The last scalar subquery without a guard, and its value. The fields of a row share it.
-    last_scalar: Option<(Arc<Subplan>, Raw)>,
+    /// The scalar subqueries without a guard that have copies, as the fields of a row do, and their
+    /// values.
+    scalars: Vec<(Arc<Subplan>, Raw)>,
     /// Whether an earlier expression calls `set_config`. Items are evaluated before their list, so
     /// a guard would read the old value.
     follows_set: bool,
@@ -224,13 +225,12 @@ impl Analyzer<'_> {
         when: Option<&Raw>,
         items: &mut Items,
     ) -> Result<Raw> {
-        if let Some((_, value)) =
-            items.last_scalar.as_ref().filter(|(plan, _)| Arc::ptr_eq(plan, &sub.plan))
-        {
+        if let Some((_, value)) = items.scalars.iter().rfind(|it| Arc::ptr_eq(&it.0, &sub.plan)) {
             return Ok(value.clone());
         }
         let plan = sub.plan.copy(&mut self.ids);
-        if Arc::strong_count(&sub.plan) > 1 {
+        let has_copies = Arc::strong_count(&sub.plan) > 1;
+        if has_copies {
             self.count_copy(&plan.node)?;
         }
         let value = match sub.kind {
@@ -244,8 +244,9 @@ impl Analyzer<'_> {
                 Raw::InSlot { left: operands, slot: self.add_slot(SlotKind::Rows, plan), op, all }
             }
         };
-        if matches!(sub.kind, SubqueryKind::Scalar) && (when.is_none() || !sub.correlated) {
-            items.last_scalar = Some((Arc::clone(&sub.plan), value.clone()));
+        let is_unguarded = when.is_none() || !sub.correlated;
+        if matches!(sub.kind, SubqueryKind::Scalar) && has_copies && is_unguarded {
+            items.scalars.push((Arc::clone(&sub.plan), value.clone()));
         }
         Ok(value)
     }

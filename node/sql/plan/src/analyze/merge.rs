@@ -17,13 +17,15 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
+use super::effects::defer_subqueries;
 use super::join::check_aliases;
-use super::raw::{Raw, Typed, Unplanned, lower};
+use super::raw::{Raw, Typed, lower, read_columns};
 use super::row_security::PolicyUse;
 use super::rules::Changes;
 use super::scope::{Clause, Place, Scope, rename_scope, table_scope};
+use super::sequence_calls::Calls;
 use super::write::{Output, check_width, column_ids, identity_overrides, insert_targets};
-use crate::logical::{ColumnId, ColumnSet, Join, Locking, Node, Op, Subplan};
+use crate::logical::{ColumnId, Join, Locking, Node, Op, Subplan};
 use crate::optimize::bind_to;
 use crate::physical::{
     JoinKind, MergeAction, MergeChecks, MergePlan, MergeValues, RowLock, StatementPlan,
@@ -74,24 +76,8 @@ struct Clauses {
     matched: Choice,
     unmatched: Choice,
     actions: Vec<Action>,
-}
-
-/// Lists the columns that the values of actions read, also in their subqueries.
-fn read_columns(actions: &[Action]) -> ColumnSet {
-    let mut read = ColumnSet::new();
-    for (_, value) in actions.iter().flat_map(Action::values) {
-        value.any(&mut |part| {
-            match part {
-                Raw::Column(id) => read.extend([*id]),
-                Raw::Unplanned(Unplanned::Subquery(it), _) => {
-                    read.extend(it.plan.node.outer_columns());
-                }
-                _ => {}
-            }
-            false
-        });
-    }
-    read
+    /// The calls of the values of the actions.
+    calls: Calls,
 }
 
 /// Fails if the source is a table with the target's name, even in another schema.
@@ -157,7 +143,7 @@ impl Analyzer<'_> {
         scope.columns.extend(source_scope.columns.iter().cloned());
 
         let on = self.join_condition(&mut scope, &merge.condition)?;
-        let Clauses { matched, unmatched, actions } =
+        let Clauses { matched, unmatched, actions, calls } =
             self.merge_clauses(&table, &merge.clauses, (&mut scope, &mut source_scope))?;
         self.need_reads(&source_scope.columns);
         let does_nothing = |it: &ast::MergeClause| matches!(it.action, ast::MergeAction::Nothing);
@@ -180,7 +166,8 @@ impl Analyzer<'_> {
         let joined = self.join_on(Join::new(kind, source, target, Vec::new()), on)?;
         let (mut node, action) = self.choose_action(joined, choice)?;
 
-        let (mut layout, mut read) = (Vec::new(), read_columns(&actions));
+        let (mut layout, mut read) =
+            (Vec::new(), read_columns(actions.iter().flat_map(Action::values).map(|(_, e)| e)));
         if changes_matches {
             if skips_matches {
                 let has_action = Expr::IsNull(Box::new(Expr::Column(action)), true);
@@ -196,8 +183,10 @@ impl Analyzer<'_> {
 
         let changes = changes(&table, &actions);
         let checks = self.merge_checks(&table, &changes, reads)?;
+        let (mark, first_slot) = (self.calls.len(), self.slots.len());
         let actions = actions.into_iter().map(|it| self.plan_action(&table, it, &layout));
         let actions = actions.collect::<Result<_>>()?;
+        self.check_merge_calls(&node, &calls.with(&self.calls_since(mark)), first_slot)?;
         let rules = self.write_rules(&table, changes)?;
         // Last, because the actions and checks may add subqueries.
         let query = self.finish(Subplan { node, columns: layout })?;
@@ -229,6 +218,7 @@ impl Analyzer<'_> {
             let clause = Clause::Plain("MERGE WHEN conditions");
             let condition = condition.as_ref().map(|e| self.condition(scope, e, clause, "WHEN"));
             let condition = condition.transpose()?;
+            let mark = self.calls.len();
             let (privilege, columns, action) = match action {
                 ast::MergeAction::Insert(insert) => {
                     let (columns, action) = self.merge_insert(table, scope, insert)?;
@@ -241,6 +231,7 @@ impl Analyzer<'_> {
                 ast::MergeAction::Delete => (DELETE, Vec::new(), Some(Action::Delete)),
                 ast::MergeAction::Nothing => (SELECT, Vec::new(), None),
             };
+            clauses.calls = clauses.calls.with(&self.calls_since(mark));
             let need = (self.run_as, table.id, privilege);
             self.needs.add_relation(need, column_ids(table, &columns));
             let number = action.is_some().then_some(count);
@@ -261,7 +252,7 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         insert: &ast::MergeInsert,
     ) -> Result<(Vec<usize>, Action)> {
-        let mut targets = insert_targets(&insert.columns, table)?;
+        let (mut targets, mark) = (insert_targets(&insert.columns, table)?, self.calls.len());
         let mut values: Vec<Option<(Typed, ast::Pos)>> = Vec::new();
         for e in &insert.values {
             if matches!(e, ast::Expr::Default(_)) {
@@ -288,6 +279,11 @@ impl Analyzer<'_> {
                 if error.fields().position.is_some() { error } else { error.with_position(pos.0) }
             })?;
             sets.extend((!ignored.contains(at)).then_some((*at, value)));
+        }
+        if self.has_postgres_overloads() && !self.calls_since(mark).is_empty() {
+            // The calls of the defaults take their turns among those of the values.
+            let given = Vec::from_iter(sets.iter().map(|(at, _)| *at));
+            sets.extend(self.sequence_defaults(table, &given)?.0);
         }
         Ok((targets, Action::Insert(sets)))
     }
@@ -322,6 +318,9 @@ impl Analyzer<'_> {
     ) -> Result<MergeValues> {
         // PostgreSQL evaluates them in the order of the table's columns.
         sets.sort_by_key(|(at, _)| *at);
+        if self.has_postgres_overloads() {
+            defer_subqueries(sets.iter_mut().map(|(_, e)| e))?;
+        }
         let mut layout = layout.to_vec();
         let subqueries = self.row_items(sets.iter_mut().map(|(_, e)| e), &mut layout)?;
         let sets = sets.into_iter().map(|(at, e)| Ok((at, bind_to(lower(e)?, &layout)?)));

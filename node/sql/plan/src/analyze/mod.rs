@@ -10,6 +10,7 @@ mod alter;
 mod array;
 mod bindings;
 mod call;
+mod call_order;
 mod change;
 mod collate;
 mod column;
@@ -58,12 +59,14 @@ mod query;
 mod raw;
 mod recursion;
 mod restrictions;
+mod returning;
 mod routing;
 mod row_security;
 mod rules;
 mod scope;
 mod select;
 mod sequence;
+mod sequence_calls;
 mod size;
 mod srf;
 mod stored_result;
@@ -176,6 +179,9 @@ pub(crate) struct Analyzer<'a> {
     volatile: bool,
     /// The number of calls with side effects that were analyzed.
     effects: usize,
+    /// The calls of blocking functions that were analyzed, and the parts of them that run apart.
+    calls: Vec<sequence_calls::Call>,
+    separate_calls: Vec<call_order::SeparateCalls>,
     slots: Vec<Slot>,
     /// The number of slots that earlier parts of the statement have taken from `slots`.
     taken_slots: usize,
@@ -264,6 +270,8 @@ impl<'a> Analyzer<'a> {
             trace: None,
             volatile: false,
             effects: 0,
+            calls: Vec::new(),
+            separate_calls: Vec::new(),
             slots: Vec::new(),
             taken_slots: 0,
             is_top_level: false,

@@ -14,7 +14,7 @@ use crdb_sql_expr::func::agg::AggKind;
 use crdb_sql_expr::{AggCall, Expr, KeyOrder, SortKey, SrfKind, srf_not_allowed};
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
-use crate::logical::{ColumnId, Subplan};
+use crate::logical::{ColumnId, ColumnSet, Subplan};
 use crate::physical::{BlockingFn, Derivation, Frame, SubqueryKind, Window, WindowFunction};
 
 pub(crate) type Raw = Expr<Unplanned>;
@@ -155,6 +155,24 @@ pub(super) fn must_run_once(e: &Raw) -> bool {
     e.is_volatile() || needs_apply(e) || has_effects(e) || has_srf(e)
 }
 
+/// Lists the columns that expressions read, also in their subqueries.
+pub(super) fn read_columns<'e>(exprs: impl IntoIterator<Item = &'e Raw>) -> ColumnSet {
+    let mut read = ColumnSet::new();
+    for e in exprs {
+        e.any(&mut |part| {
+            match part {
+                Raw::Column(id) => read.extend([*id]),
+                Raw::Unplanned(Unplanned::Subquery(it), _) => {
+                    read.extend(it.plan.node.outer_columns());
+                }
+                _ => {}
+            }
+            false
+        });
+    }
+    read
+}
+
 /// The operands that an expression reads several times, but evaluates once.
 #[derive(Default)]
 pub(super) struct SharedOperands(Vec<Raw>);
@@ -252,8 +270,19 @@ fn misplaced_error(part: &Unplanned) -> SqlError {
         Unplanned::Window(_) => {
             SqlError::new(SqlState::WINDOWING_ERROR, "window functions are not allowed here")
         }
-        Unplanned::Call(_) => {
-            SqlError::unsupported("a blocking function, such as pg_sleep(), in this clause")
+        Unplanned::Call(function) => {
+            let name = match function {
+                BlockingFn::NextValue => "nextval",
+                BlockingFn::CurrentValue => "currval",
+                BlockingFn::LastValue => "lastval",
+                BlockingFn::SetValue => "setval",
+                _ => {
+                    let feature = "a blocking function, such as pg_sleep(), in this clause";
+                    return SqlError::unsupported(feature);
+                }
+            };
+            SqlError::unsupported(format!("{name}() in this clause"))
+                .with_hint("Call it in a select list, VALUES, SET, DEFAULT or RETURNING.")
         }
         Unplanned::Subquery(_) => SqlError::unsupported("a subquery in this clause"),
     }

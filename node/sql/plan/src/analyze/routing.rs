@@ -210,6 +210,8 @@ impl Analyzer<'_> {
             },
             sources: sources.collect(),
             defaults: Vec::new(),
+            order: plan.order,
+            returning_calls: None,
             conflict,
             resolves_primary_key,
             arbiters,

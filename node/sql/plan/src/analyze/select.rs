@@ -1,6 +1,5 @@
 //! Analysis of SELECT: FROM, WHERE, GROUP BY, HAVING, the select list, DISTINCT and ORDER BY.
 
-use crdb_sql_expr::Expr;
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
@@ -220,7 +219,7 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         list: &[ast::SelectItem],
-    ) -> Result<(Vec<Expr>, Vec<Column>)> {
+    ) -> Result<(Vec<Raw>, Vec<Column>)> {
         let items = self.select_items(scope, list)?;
         let (mut exprs, mut columns) = (Vec::new(), Vec::new());
         for mut item in items {
@@ -234,7 +233,7 @@ impl Analyzer<'_> {
                     "aggregate functions are not allowed in RETURNING",
                 ));
             }
-            exprs.push(self.lower_uncorrelated(item.typed.expr, "RETURNING")?);
+            exprs.push(item.typed.expr);
             columns.push(item.column);
         }
         Ok((exprs, columns))

@@ -14,7 +14,9 @@ use crdb_sql_catalog::{
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState};
 
-use super::column::{attach_sequence, needs_sequence, new_column, row_id_column, unsupported};
+use super::column::{
+    attach_sequence, needs_sequence, new_column, own_sequence_error, row_id_column, unsupported,
+};
 use super::constraint::add_constraint;
 use super::context::AnalysisContext;
 use super::dialect::with_assignment_mark;
@@ -148,7 +150,8 @@ fn new_columns(
         check_column_count(info, columns.len())?;
         let Some(def) = create.columns.get(at) else { break };
         let id = u32::try_from(columns.len() + 1).unwrap_or(u32::MAX);
-        let mut column = new_column(info, snapshot, def, id, name.database)?;
+        let mut column = new_column(info, snapshot, def, id, name.database)
+            .map_err(|error| own_sequence_error(info, (create, name), def, error))?;
         if needs_sequence(info, def) {
             let identity = (def.identity.as_ref(), def.name.pos);
             sequences.push(attach_sequence(

@@ -10,6 +10,7 @@ use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
+use super::call_order::SeparateCalls;
 use super::query::resolve_unknown_types;
 use super::recursion::{check_recursive_term, definition_order};
 use super::scope::{Clause, Cte, Relation};
@@ -44,6 +45,7 @@ impl Analyzer<'_> {
     ) -> Result<Output> {
         self.is_top_level = true;
         let (plan, columns) = analyze(self)?;
+        self.check_separate_calls()?;
         let Some(mut parts) = self.staged.take() else { return Ok((plan, columns)) };
         parts.push(staged_part(plan, None));
         Ok((StatementPlan::Staged(Box::new(StagedPlan { parts })), columns))
@@ -95,7 +97,7 @@ impl Analyzer<'_> {
     /// Analyzes an INSERT, UPDATE or DELETE in WITH. It runs once, before the main statement.
     fn with_write(&mut self, cte: &ast::Cte, recursive: bool) -> Result<Cte> {
         let itself = Cte::SelfReference { work_table: None, depth: 0 };
-        let name = cte.alias.name.value.clone();
+        let (name, mark) = (cte.alias.name.value.clone(), self.calls.len());
         self.ctes.push(HashMap::from_iter(recursive.then_some((name, itself))));
         let analyzed =
             match &cte.statement {
@@ -108,6 +110,7 @@ impl Analyzer<'_> {
             };
         self.ctes.pop();
         let (plan, columns) = analyzed?;
+        self.separate_since(mark, SeparateCalls::Write);
         // The executor provides the rows, so the plan inside never runs.
         let rows = self.values_plan(Vec::new(), columns.as_ref().map_or(0, Vec::len));
         let (number, reference) = self.share(rows, true, false);

@@ -5,28 +5,26 @@ use std::sync::Arc;
 use crdb_sql_catalog::acl::{INSERT, UPDATE};
 use crdb_sql_catalog::alteration::ColumnState;
 use crdb_sql_catalog::{ColumnDesc, IdentityKind, RunAs, TableDesc};
-use crdb_sql_expr::Expr;
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
+use super::call_order::{InsertCalls, InsertRows};
 use super::conflict::use_arbiter_columns;
 use super::domains::without_check;
 use super::index::parse_stored;
 use super::locality::default_region;
 use super::raw::{Raw, Typed, lower};
+use super::returning::{Returning, bind_returning};
 use super::row_security::PolicyUse;
 use super::rules::Changes;
 use super::scope::{Clause, Relation, Scope, ScopeColumn, rename_scope, table_scope};
-use crate::logical::{ColumnId, Subplan};
 use crate::optimize::bind_to;
 use crate::physical::{Column, ColumnDefault, Conflict, InsertPlan, StatementPlan};
 
 /// The plan of a statement, and its result columns.
 pub(super) type Output = (StatementPlan, Option<Vec<Column>>);
-/// The expressions and output columns of an optional RETURNING clause.
-type Returning = (Option<Vec<Expr>>, Option<Vec<Column>>);
 
 fn undefined_column(table: &TableDesc, name: &ast::Ident) -> SqlError {
     SqlError::new(
@@ -34,14 +32,6 @@ fn undefined_column(table: &TableDesc, name: &ast::Ident) -> SqlError {
         format!("column \"{}\" of relation \"{}\" does not exist", name.value, table.name),
     )
     .with_position(name.pos.0)
-}
-
-/// Binds a RETURNING list to rows with this layout.
-pub(super) fn bind_returning(
-    list: Option<Vec<Expr>>,
-    layout: &[ColumnId],
-) -> Result<Option<Vec<Expr>>> {
-    list.map(|it| it.into_iter().map(|e| bind_to(e, layout)).collect()).transpose()
 }
 
 /// Resolves a target column to its index.
@@ -76,6 +66,28 @@ pub(super) fn column_ids<'a>(
     positions: impl IntoIterator<Item = &'a usize>,
 ) -> impl Iterator<Item = u32> {
     positions.into_iter().filter_map(|at| table.columns.get(*at)).map(|it| it.id)
+}
+
+/// Returns for each column of a table its position among the `supplied` ones.
+fn source_positions(table: &TableDesc, supplied: &[Option<usize>]) -> Vec<Option<usize>> {
+    let mut sources = vec![None; table.columns.len()];
+    for (nth, at) in supplied.iter().enumerate() {
+        if let Some(source) = at.and_then(|at| sources.get_mut(at)) {
+            *source = Some(nth);
+        }
+    }
+    sources
+}
+
+/// Lists the positions of the columns that a conflict can update.
+fn updated_columns(table: &TableDesc, conflict: &Conflict) -> Vec<usize> {
+    match conflict {
+        Conflict::Fail | Conflict::DoNothing => Vec::new(),
+        Conflict::Upsert { .. } => (0..table.columns.len())
+            .filter(|at| table.declared_key().iter().all(|part| part.column != *at))
+            .collect(),
+        Conflict::DoUpdate { sets, .. } => sets.iter().map(|(at, _)| *at).collect(),
+    }
 }
 
 fn type_mismatch_error(column: &ColumnDesc, found: SqlType) -> SqlError {
@@ -123,7 +135,11 @@ impl Analyzer<'_> {
 
     /// Analyzes the DEFAULT expression of a column of `table`, or that of its domain. Without one,
     /// it is a NULL that has to pass the domain's check.
-    fn default_expr(&mut self, table: &TableDesc, column: &ColumnDesc) -> Result<Option<Raw>> {
+    pub(super) fn default_expr(
+        &mut self,
+        table: &TableDesc,
+        column: &ColumnDesc,
+    ) -> Result<Option<Raw>> {
         let is_supplied = column.generated.is_none() && column.state != ColumnState::Dropping;
         let domain = self.snapshot.domain_of(column.spec).filter(|_| is_supplied);
         let Some(text) = column.default.as_ref().or(domain.and_then(|it| it.default_sql.as_ref()))
@@ -209,34 +225,21 @@ impl Analyzer<'_> {
         let table = self.snapshot.widened(table.require(&mut self.needs, run_as, privilege));
         let targets = insert_targets(&insert.columns, &table)?;
         let named = !insert.columns.is_empty();
-        let (query, targets) = self.insert_source(&table, &insert.source, targets, named)?;
+        let ((rows, targets), listed) =
+            self.with_calls(|this| this.insert_source(&table, &insert.source, targets, named))?;
         let ignored =
             identity_overrides(insert.overriding, &table, &targets, |nth| is_default(insert, nth))?;
-        let mut sources = vec![None; table.columns.len()];
-        for (i, at) in targets.iter().enumerate() {
-            if let Some(source) = sources.get_mut(*at).filter(|_| !ignored.contains(at)) {
-                *source = Some(i);
-            }
-        }
-        let mut defaults = Vec::with_capacity(table.columns.len());
-        for (column, source) in table.columns.iter().zip(&sources) {
-            defaults.push(if source.is_some() {
-                None
-            } else {
-                self.column_default(&table, column)?
-            });
-        }
-        let conflict = self.conflict(insert, &table, &database)?;
+        let (query, supplied) =
+            self.ordered_rows((insert, &table), (rows, &listed), (&targets, &ignored))?;
+        let sources = source_positions(&table, &supplied);
+        let (defaults, of_defaults) = self.with_calls(|it| it.insert_defaults(&table, &sources))?;
+        let conflict_slots = self.slots.len();
+        let (conflict, of_conflict) =
+            self.with_calls(|it| it.conflict(insert, &table, &database))?;
         if privilege != 0 {
             self.needs.add_relation((run_as, table.id, INSERT), column_ids(&table, &targets));
         }
-        let updated: Vec<usize> = match &conflict {
-            Conflict::Fail | Conflict::DoNothing => Vec::new(),
-            Conflict::Upsert { .. } => (0..table.columns.len())
-                .filter(|at| table.declared_key().iter().all(|part| part.column != *at))
-                .collect(),
-            Conflict::DoUpdate { sets, .. } => sets.iter().map(|(at, _)| *at).collect(),
-        };
+        let updated = updated_columns(&table, &conflict);
         let changes = Changes { inserts: true, ..Changes::update(&table, updated.iter().copied()) };
         let mut rules = self.target_rules(&table, changes)?;
         if matches!(conflict, Conflict::Fail) && table.is_regional_by_row() {
@@ -245,8 +248,10 @@ impl Analyzer<'_> {
         let (resolves_primary_key, arbiters) = self.arbiters(insert, &rules.target)?;
         let mut scope = table_scope(&table, &database, self.ids.add_range(table.columns.len()));
         rename_scope(&mut scope, insert.alias.as_ref());
-        let (returning, columns) = self.write_returning(&mut scope, &insert.returning)?;
-        let returning = bind_returning(returning, &scope.ids())?;
+        let Returning { exprs, second_step, calls, columns } =
+            self.write_returning(&mut scope, &insert.returning)?;
+        let calls = InsertCalls { of_defaults, of_conflict, of_returning: calls, conflict_slots };
+        let order = self.insert_order(&query.node, &calls)?;
         if insert.upsert || insert.on_conflict.as_ref().is_some_and(|on| on.target.is_some()) {
             use_arbiter_columns(&mut scope, &rules.target, resolves_primary_key, &arbiters);
         }
@@ -272,31 +277,46 @@ impl Analyzer<'_> {
             query,
             sources,
             defaults,
+            order,
             conflict,
             resolves_primary_key,
             arbiters,
             new_checks,
             conflict_checks,
-            returning,
+            returning: bind_returning(exprs, &scope.ids())?,
+            returning_calls: second_step,
         };
         Ok((StatementPlan::Insert(self.routed_insert(insert, plan)?), columns))
     }
 
-    /// Plans the rows to insert, with each value cast to its column's type.
-    fn insert_source(
+    /// Plans the defaults of the columns without a source.
+    fn insert_defaults(
+        &mut self,
+        table: &TableDesc,
+        sources: &[Option<usize>],
+    ) -> Result<Vec<Option<ColumnDefault>>> {
+        let default = |(column, source): (_, &Option<usize>)| match source {
+            Some(_) => Ok(None),
+            None => self.column_default(table, column),
+        };
+        table.columns.iter().zip(sources).map(default).collect()
+    }
+
+    /// Analyzes the rows to insert, with each value cast to its column's type.
+    fn insert_source<'s>(
         &mut self,
         table: &Arc<TableDesc>,
-        source: &ast::InsertSource,
+        source: &'s ast::InsertSource,
         mut targets: Vec<usize>,
         named: bool,
-    ) -> Result<(Subplan, Vec<usize>)> {
+    ) -> Result<(InsertRows<'s>, Vec<usize>)> {
         if let Some(view) = table.query() {
             let relation = self.materialized_rows(table, view)?;
             return self.assigned_rows(table, relation, targets, named);
         }
         let query = match source {
             ast::InsertSource::DefaultValues => {
-                return Ok((self.values_plan(vec![Vec::new()], 0), Vec::new()));
+                return Ok((InsertRows::Listed(&[], vec![Vec::new()]), Vec::new()));
             }
             ast::InsertSource::Query(query) => query,
         };
@@ -312,10 +332,9 @@ impl Analyzer<'_> {
                 if row.len() != width {
                     return Err(SqlError::syntax("VALUES lists must all be the same length"));
                 }
-                let row = self.insert_row(table, row, &targets)?;
-                rows.push(self.lower_values(row)?);
+                rows.push(self.insert_row(table, row, &targets)?);
             }
-            return Ok((self.values_plan(rows, width), targets));
+            return Ok((InsertRows::Listed(&values.rows, rows), targets));
         }
         let relation = self.query(query)?;
         self.assigned_rows(table, relation, targets, named)
@@ -328,7 +347,7 @@ impl Analyzer<'_> {
         mut relation: Relation,
         mut targets: Vec<usize>,
         named: bool,
-    ) -> Result<(Subplan, Vec<usize>)> {
+    ) -> Result<(InsertRows<'static>, Vec<usize>)> {
         check_width(relation.columns.len(), &mut targets, named)?;
         let wanted = targets.iter().filter_map(|at| table.columns.get(*at)).map(|c| c.spec.ty);
         super::query::infer_param_types(&mut self.params, &mut relation, wanted)?;
@@ -339,7 +358,7 @@ impl Analyzer<'_> {
             let spec = column.spec();
             exprs.push(self.assign(Typed::of(Raw::Column(*id), spec), desc)?);
         }
-        Ok((self.computed(plan.node, exprs)?, targets))
+        Ok((InsertRows::Query(self.computed(plan.node, exprs)?), targets))
     }
 
     fn insert_row(
@@ -418,6 +437,7 @@ impl Analyzer<'_> {
                 sets.push((at, expr));
             }
         }
+        self.order_assignments(&mut sets);
         Ok(sets)
     }
 
@@ -478,18 +498,6 @@ impl Analyzer<'_> {
     pub(super) fn reads_target(&mut self, table: &TableDesc, scope: &Scope) -> bool {
         self.need_reads(&scope.columns);
         scope.columns.iter().take(table.columns.len()).any(|column| column.used)
-    }
-
-    pub(super) fn write_returning(
-        &mut self,
-        scope: &mut Scope,
-        list: &[ast::SelectItem],
-    ) -> Result<Returning> {
-        if list.is_empty() {
-            return Ok((None, None));
-        }
-        let (exprs, columns) = self.returning(scope, list)?;
-        Ok((Some(exprs), Some(columns)))
     }
 }
 

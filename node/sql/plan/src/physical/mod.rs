@@ -57,7 +57,7 @@ pub use virtual_keys::KeyCondition;
 pub(crate) use window::{Frame, RangeArithmetic};
 pub use window::{Ranking, Window, WindowFunction};
 pub use write::{
-    ColumnDefault, Conflict, DeletePlan, ForeignKeyPlan, IndexWriter, InsertPlan, KeyProbe,
-    PolicyCheck, Reference, RegionSource, RoutedPartition, Routing, TableRules, UpdatePlan,
-    WriteRules,
+    ColumnDefault, Conflict, DeletePlan, ForeignKeyPlan, IndexWriter, InsertOrder, InsertPlan,
+    KeyProbe, PolicyCheck, Reference, RegionSource, ReturningCalls, RoutedPartition, Routing,
+    TableRules, UpdatePlan, WriteRules,
 };

@@ -33,6 +33,18 @@ pub enum Conflict {
     },
 }
 
+/// The steps that an INSERT finishes for each row before it reads the next, because the order of
+/// their calls of sequence functions shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InsertOrder {
+    /// None: each step runs for a batch of rows.
+    Batches,
+    /// The query and the defaults.
+    DefaultsByRow,
+    /// Those, ON CONFLICT and RETURNING. The writes are staged.
+    WritesByRow,
+}
+
 /// The plan of an INSERT or UPSERT.
 #[derive(Clone, Debug)]
 pub struct InsertPlan {
@@ -45,6 +57,7 @@ pub struct InsertPlan {
     pub sources: Vec<Option<usize>>,
     /// The defaults of the columns that the query does not supply.
     pub defaults: Vec<Option<ColumnDefault>>,
+    pub order: InsertOrder,
     pub conflict: Conflict,
     /// Whether a conflict on the primary key is resolved by `conflict`.
     pub resolves_primary_key: bool,
@@ -56,6 +69,7 @@ pub struct InsertPlan {
     pub conflict_checks: [Vec<PolicyCheck>; 2],
     /// The RETURNING list, over the written row.
     pub returning: Option<Vec<Expr>>,
+    pub returning_calls: Option<Box<ReturningCalls>>,
 }
 
 /// The plan of an UPDATE.
@@ -71,6 +85,7 @@ pub struct UpdatePlan {
     pub new_checks: Vec<PolicyCheck>,
     /// The RETURNING list, over the new row followed by the query's extra columns.
     pub returning: Option<Vec<Expr>>,
+    pub returning_calls: Option<Box<ReturningCalls>>,
 }
 
 /// The plan of a DELETE.
@@ -81,6 +96,16 @@ pub struct DeletePlan {
     /// Returns each row to delete in its leading columns.
     pub query: QueryPlan,
     pub returning: Option<Vec<Expr>>,
+    pub returning_calls: Option<Box<ReturningCalls>>,
+}
+
+/// The second step of a RETURNING list that calls sequence functions. The first one then returns
+/// the columns that this reads.
+#[derive(Clone, Debug)]
+pub struct ReturningCalls {
+    pub calls: Vec<ApplyItem>,
+    /// The items, over those columns and the results of `calls`.
+    pub items: Vec<Expr>,
 }
 
 /// The default of a column.
