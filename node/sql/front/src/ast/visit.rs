@@ -2,8 +2,8 @@
 
 use super::{
     DataStatement, Distinct, Expr, FrameBound, FunctionArgs, FunctionCall, JoinConstraint, OrderBy,
-    Quantifier, Query, QueryBody, Select, SelectItem, Subscript, TableExpr, TypeName, WindowClause,
-    WindowSpec,
+    Quantifier, Query, QueryBody, Select, SelectItem, Subscript, TableExpr, TypeName, Values,
+    WindowClause, WindowSpec,
 };
 
 /// The callbacks of a traversal. Each may change its node before the children are visited.
@@ -14,6 +14,8 @@ pub trait Visitor {
     fn table(&mut self, _: &mut TableExpr) {}
     /// Visits a SELECT.
     fn select(&mut self, _: &mut Select) {}
+    /// Visits a VALUES list.
+    fn values(&mut self, _: &mut Values) {}
     /// Visits a query.
     fn query(&mut self, _: &mut Query) {}
     /// Visits a key of ORDER BY.
@@ -142,7 +144,10 @@ impl QueryBody {
     fn visit(&mut self, visitor: &mut dyn Visitor) {
         match self {
             Self::Select(select) => select.visit(visitor),
-            Self::Values(values) => visit_all(values.rows.iter_mut().flatten(), visitor),
+            Self::Values(values) => {
+                visitor.values(values);
+                visit_all(values.rows.iter_mut().flatten(), visitor);
+            }
             Self::SetOp { left, right, .. } => {
                 left.visit(visitor);
                 right.visit(visitor);

@@ -44,6 +44,8 @@ pub(super) struct Bindings {
     pub(super) grouping_keys: BTreeSet<u64>,
     /// The id of each column of the row that a policy tests. `None` for other texts.
     pub(super) row_columns: Option<(u64, HashMap<Pos, u32>)>,
+    /// The same for the parts of that whole row, by the position of the row and their names.
+    row_parts: HashMap<(Pos, String), u32>,
     /// The string literals, which have no position once they are analyzed, by their address.
     literals: HashMap<usize, (Arc<str>, Pos)>,
 }
@@ -112,14 +114,31 @@ impl Bindings {
     }
 
     /// Records a reference to a column of the outermost scope. A part of a whole row has no
-    /// position of its own, and is left out.
+    /// position of its own.
     pub(super) fn add_row_column(&mut self, reference: &ast::ColumnRef, column: &ScopeColumn) {
         if let Some((_, ids)) = &mut self.row_columns
             && let Some((table, at)) = &column.origin
+            && let Some(own) = table.columns.get(*at)
         {
-            let own = table.columns.get(*at).filter(|_| reference.column().pos == reference.pos());
-            ids.extend(own.map(|it| (reference.pos(), it.id)));
+            match reference.column().pos == reference.pos() {
+                true => ids.insert(reference.pos(), own.id),
+                false => self.row_parts.insert((reference.pos(), column.name.clone()), own.id),
+            };
         }
+    }
+
+    /// Returns the ids of the table and the column, if a reference reads the row that a policy
+    /// tests. It may come from the expansion of a wildcard.
+    pub(super) fn row_column(&self, reference: &ast::ColumnRef) -> Option<(u64, u32)> {
+        let (table, ids) = self.row_columns.as_ref()?;
+        let name = &reference.column().value;
+        let is_part =
+            !reference.qualifier().is_empty() && reference.column().pos != reference.pos();
+        let id = match is_part {
+            true => self.row_parts.get(&(reference.pos(), name.clone())),
+            false => ids.get(&reference.pos()),
+        };
+        Some((*table, *id?))
     }
 
     /// Records the constant that a string literal has become.

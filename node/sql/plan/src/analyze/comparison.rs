@@ -32,6 +32,10 @@ pub(super) fn no_operator(name: &str, left: SqlType, right: SqlType, pos: ast::P
     .with_position(pos.0)
 }
 
+pub(super) fn unequal_rows_error(pos: ast::Pos) -> SqlError {
+    SqlError::syntax("unequal number of entries in row expressions").with_position(pos.0)
+}
+
 impl Analyzer<'_> {
     /// Coerces both operands to the type in which they are compared.
     pub(super) fn coerce_for_comparison(
@@ -146,11 +150,13 @@ impl Analyzer<'_> {
         let mut shared = SharedOperands::default();
         let (left, right) = match (left, right) {
             (Row(left, _), Row(right, _)) => {
-                (self.exprs(scope, left, clause)?, self.exprs(scope, right, clause)?)
+                (self.row_values(scope, left, clause)?, self.row_values(scope, right, clause)?)
             }
-            (Row(left, _), Subquery(query, _)) if has_columns(query) => {
+            (Row(left, _), Subquery(query, _))
+                if self.has_postgres_overloads() || has_columns(query) =>
+            {
                 self.gate("a comparison of a row with a subquery")?;
-                let left = self.exprs(scope, left, clause)?;
+                let left = self.row_values(scope, left, clause)?;
                 let row = self.row_subquery(scope, query, clause)?;
                 (left, self.fields(shared.add(row))?.into_iter().map(|(_, it)| it).collect())
             }
@@ -164,6 +170,26 @@ impl Analyzer<'_> {
         Ok(Some(shared.around(self.compare_rows(left, right, op, pos)?)))
     }
 
+    /// Analyzes BETWEEN on a row constructor as its comparisons, which go field by field.
+    pub(super) fn row_between(
+        &mut self,
+        scope: &mut Scope,
+        [row, low, high]: [&ast::Expr; 3],
+        pos: ast::Pos,
+        clause: Clause,
+    ) -> Result<Raw> {
+        let mut compare =
+            |op, bound| match self.row_comparison(scope, (row, op, bound), pos, clause)? {
+                Some(test) => Ok(test),
+                None => {
+                    let (row, bound) =
+                        (self.expr(scope, row, clause)?, self.expr(scope, bound, clause)?);
+                    self.compare(op, row, bound, pos)
+                }
+            };
+        Ok(Raw::And(Box::new(compare(CmpOp::GtEq, low)?), Box::new(compare(CmpOp::LtEq, high)?)))
+    }
+
     /// Expands `(a, b) op (c, d)` into comparisons of the columns.
     fn compare_rows(
         &mut self,
@@ -172,9 +198,11 @@ impl Analyzer<'_> {
         op: CmpOp,
         pos: ast::Pos,
     ) -> Result<Raw> {
+        if left.is_empty() && right.is_empty() && self.has_postgres_overloads() {
+            return Err(SqlError::unsupported("comparing rows without fields").with_position(pos.0));
+        }
         if left.len() != right.len() || left.is_empty() {
-            return Err(SqlError::syntax("unequal number of entries in row expressions")
-                .with_position(pos.0));
+            return Err(unequal_rows_error(pos));
         }
         let pairs: Vec<(Typed, Typed)> = left.into_iter().zip(right).collect();
         match op {
@@ -242,11 +270,17 @@ impl Analyzer<'_> {
             let mut equalities = Vec::with_capacity(list.len());
             for item in list {
                 let ast::Expr::Row(right, _) = item else {
+                    if self.has_postgres_overloads() {
+                        let row = self.expr(scope, e, clause)?;
+                        let record = self.expr(scope, item, clause)?;
+                        equalities.push(self.compare(CmpOp::Eq, row, record, pos)?);
+                        continue;
+                    }
                     return Err(SqlError::syntax("a row can only be in a list of rows")
                         .with_position(pos.0));
                 };
                 let (left, right) =
-                    (self.exprs(scope, left, clause)?, self.exprs(scope, right, clause)?);
+                    (self.row_values(scope, left, clause)?, self.row_values(scope, right, clause)?);
                 equalities.push(self.compare_rows(left, right, CmpOp::Eq, pos)?);
             }
             let any = Raw::any_of(equalities).unwrap_or(Raw::Const(Datum::Bool(false)));

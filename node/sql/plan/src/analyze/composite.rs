@@ -10,13 +10,23 @@ use crdb_sqlfront::ast::{self, ALL_FIELDS};
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
+use super::comparison::unequal_rows_error;
 use super::operands::Operands;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Scope, qualifier_matches};
+use super::wildcards::has_wildcard;
 use crate::physical::Derivation;
 
 pub(super) fn integer(value: i64) -> Typed {
     Typed::new(Raw::Const(Datum::Int(value)), SqlType::Int4)
+}
+
+/// Combines the tests of IS DISTINCT FROM on the fields of two rows. Unlike a chain of ORs, a CASE
+/// does not get deeper with the width of the rows.
+fn any_distinct(tests: Vec<Raw>, negated: bool) -> Raw {
+    let result = |it| Raw::Const(Datum::Bool(it));
+    let branches = tests.into_iter().map(|test| (test, result(!negated))).collect();
+    Raw::Case { branches, otherwise: Box::new(result(negated)) }
 }
 
 impl Analyzer<'_> {
@@ -27,27 +37,7 @@ impl Analyzer<'_> {
         items: &[ast::Expr],
         clause: Clause,
     ) -> Result<Typed> {
-        let mut values = Vec::new();
-        for item in items {
-            let mut value = self.expr(scope, item, clause)?;
-            if let ast::Expr::Field { expr, field } = item
-                && field.value == ALL_FIELDS
-            {
-                // The fields of a table's row are NULL anyway if an outer join has no match for it.
-                let is_table = matches!(**expr, ast::Expr::Column(_));
-                value.expr = match value.expr {
-                    Raw::Case { otherwise, .. } if is_table && self.has_postgres_overloads() => {
-                        *otherwise
-                    }
-                    whole => whole,
-                };
-                let fields = self.selectable_fields(value)?;
-                self.bind(|it| it.add_fields(Some(field.pos), &fields));
-                values.extend(fields.into_iter().map(|(_, field)| field));
-            } else {
-                values.push(value);
-            }
-        }
+        let values = self.expanded_items(scope, items, clause)?;
         self.record((1..).map(|number| format!("f{number}")).zip(values).collect())
     }
 
@@ -61,23 +51,42 @@ impl Analyzer<'_> {
         pos: ast::Pos,
         clause: Clause,
     ) -> Result<Raw> {
-        let is_wildcard = |e: &ast::Expr| matches!(e, ast::Expr::Field { field, .. } if field.value == ALL_FIELDS);
         let rows = (left, right);
+        if let (ast::Expr::Row(left, _), ast::Expr::Row(right, _)) = rows
+            && self.has_postgres_overloads()
+            && (left.len() != right.len() || has_wildcard(left) || has_wildcard(right))
+        {
+            let left = self.expanded_items(scope, left, clause)?;
+            let right = self.expanded_items(scope, right, clause)?;
+            if left.len() != right.len() {
+                return Err(unequal_rows_error(pos));
+            }
+            let pairs = left.into_iter().zip(right);
+            let tests = pairs.map(|(left, right)| self.distinct_values(left, right, false, pos));
+            return Ok(any_distinct(tests.collect::<Result<_>>()?, negated));
+        }
         if let (ast::Expr::Row(left, _), ast::Expr::Row(right, _)) = rows
             && !self.keeps_padding
             && left.len() == right.len()
-            && !left.iter().chain(right).any(is_wildcard)
+            && !has_wildcard(left)
+            && !has_wildcard(right)
         {
             self.gate_distinct_rows(scope, rows, clause)?;
-            // Unlike a chain of ORs, a CASE does not get deeper with the width of the rows.
-            let (mut branches, result) = (Vec::new(), |it| Raw::Const(Datum::Bool(it)));
-            for pair in left.iter().zip(right) {
-                branches
-                    .push((self.is_distinct(scope, pair, false, pos, clause)?, result(!negated)));
-            }
-            return Ok(Raw::Case { branches, otherwise: Box::new(result(negated)) });
+            let pairs = left.iter().zip(right);
+            let tests = pairs.map(|pair| self.is_distinct(scope, pair, false, pos, clause));
+            return Ok(any_distinct(tests.collect::<Result<_>>()?, negated));
         }
         let (left, right) = (self.expr(scope, left, clause)?, self.expr(scope, right, clause)?);
+        self.distinct_values(left, right, negated, pos)
+    }
+
+    fn distinct_values(
+        &mut self,
+        left: Typed,
+        right: Typed,
+        negated: bool,
+        pos: ast::Pos,
+    ) -> Result<Raw> {
         let (left, right) = self.coerce_for_comparison(left, right, "IS DISTINCT FROM", pos)?;
         Ok(Raw::Distinct { left: Box::new(left), right: Box::new(right), negated })
     }

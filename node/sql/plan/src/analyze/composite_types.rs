@@ -4,7 +4,7 @@
 use crdb_sql_catalog::ColumnDesc;
 use crdb_sql_expr::func::json::records::{POPULATE_RECORD, POPULATE_RECORDS};
 use crdb_sql_expr::{Binding, FuncRef, SrfKind};
-use crdb_sqlfront::ast::{self, ALL_FIELDS};
+use crdb_sqlfront::ast;
 use crdb_value::cast::{CastContext, undefined_cast_error};
 use crdb_value::datetime::parse_zone;
 use crdb_value::enums::EnumCatalog as _;
@@ -18,6 +18,7 @@ use super::enums::is_row_type;
 use super::names::{NamedRelation, lookup_table};
 use super::raw::{Raw, SharedOperands, Typed, Unplanned};
 use super::scope::{Clause, Scope};
+use super::wildcards::has_wildcard;
 use crate::logical::scalar::is_relative_time;
 use crate::physical::Derivation;
 
@@ -37,7 +38,29 @@ fn first_argument(call: &ast::FunctionCall) -> Option<&ast::Expr> {
     if let ast::FunctionArgs::List(args) = &call.args { args.first() } else { None }
 }
 
-/// Whether an expression is `NULL::record`. No other cast may name that type.
+/// Whether a type name is `record` or its array, which only a cast may name.
+pub(super) fn is_record_type(ty: &ast::TypeName) -> bool {
+    function_name(&ty.name) == "record" && ty.modifiers == ast::TypeModifiers::None
+}
+
+/// Casts a value to `record` or its array. A row keeps its own type.
+pub(super) fn cast_to_record(value: Typed, ty: &ast::TypeName) -> Result<Typed> {
+    let (from, is_array) = (value.ty(), ty.array_depth > 0);
+    let to = if is_array { SqlType::Array(&SqlType::Record) } else { SqlType::Record };
+    match value.expr {
+        _ if from == to || from.is_row() && !is_array => Ok(value),
+        Raw::Const(Datum::Null) if from == SqlType::Unknown => Ok(Typed::new(value.expr, to)),
+        _ if from == SqlType::Unknown
+            || from.is_string()
+            || is_array && from.element().is_row() =>
+        {
+            Err(SqlError::unsupported(format!("a cast of {from} to {to}")).with_position(ty.pos.0))
+        }
+        _ => Err(undefined_cast_error(from, to).with_position(ty.pos.0)),
+    }
+}
+
+/// Whether an expression is `NULL::record`.
 fn is_null_record(e: &ast::Expr) -> bool {
     let ast::Expr::Cast { expr, ty, .. } = e else { return false };
     matches!(**expr, ast::Expr::Literal(ast::Literal::Null, _))
@@ -124,11 +147,8 @@ impl Analyzer<'_> {
         (to, context): (SqlType, CastContext),
         clause: Clause,
     ) -> Result<Typed> {
-        let is_star = |e: &ast::Expr| matches!(e, ast::Expr::Field { field, .. } if field.value == ALL_FIELDS);
         let items = match (e, to) {
-            (ast::Expr::Row(items, _), SqlType::Composite(_)) if !items.iter().any(is_star) => {
-                items
-            }
+            (ast::Expr::Row(items, _), SqlType::Composite(_)) if !has_wildcard(items) => items,
             _ => return self.expr(scope, e, clause),
         };
         let (fields, mut values) = (self.row_fields(TypeSpec::plain(to))?, Vec::new());

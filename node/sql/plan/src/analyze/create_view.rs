@@ -20,6 +20,7 @@ use super::collate::stored_collation;
 use super::context::AnalysisContext;
 use super::output_name::output_name;
 use super::scope::{Clause, Place, Scope, table_scope};
+use super::wildcards::wildcard;
 use crate::physical::Column;
 
 /// Analyzes the query of a view in `database`, and returns its columns and its stored form. `id` is
@@ -303,9 +304,7 @@ impl<'a> Binder<'a> {
 
     fn column(&mut self, column: &mut ast::ColumnRef) {
         let row = self.bindings.row_columns.as_ref();
-        if let Some((table, id)) =
-            row.and_then(|(table, ids)| Some((*table, *ids.get(&column.pos())?)))
-        {
+        if let Some((table, id)) = self.bindings.row_column(column) {
             let columns = vec![BoundColumn { id, name: String::new(), is_read: true }];
             let reference = Reference { columns, ..Reference::default() };
             column.parts = self.refer(ReferenceKind::Column, table, reference).parts;
@@ -316,6 +315,14 @@ impl<'a> Binder<'a> {
         } else if column.parts.len() > 2 {
             column.parts.drain(..column.parts.len() - 2);
             self.has_schema_qualifiers = true;
+        }
+    }
+
+    /// Writes out the fields that the wildcards of a row stand for, so that it gains no column.
+    fn expand_wildcards(&self, items: &mut Vec<ast::Expr>) {
+        for item in std::mem::take(items) {
+            let fields = wildcard(&item).and_then(|(e, pos)| self.bindings.expand_record(e, pos));
+            items.extend(fields.unwrap_or_else(|| vec![item]));
         }
     }
 
@@ -409,18 +416,14 @@ impl Visitor for Binder<'_> {
                 }
             }
             ast::Expr::Column(column) => self.column(column),
-            ast::Expr::Row(items, _) => {
-                for item in std::mem::take(items) {
-                    let fields = match &item {
-                        ast::Expr::Field { expr, field } if field.value == ast::ALL_FIELDS => {
-                            self.bindings.expand_record(expr, field.pos)
-                        }
-                        _ => None,
-                    };
-                    items.extend(fields.unwrap_or_else(|| vec![item]));
-                }
-            }
+            ast::Expr::Row(items, _) => self.expand_wildcards(items),
             _ => {}
+        }
+    }
+
+    fn values(&mut self, values: &mut ast::Values) {
+        if self.view.dialect().rules().has_postgres_overloads {
+            values.rows.iter_mut().for_each(|row| self.expand_wildcards(row));
         }
     }
 

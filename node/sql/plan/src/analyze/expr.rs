@@ -15,6 +15,7 @@ use crdb_value::{
 
 use super::Analyzer;
 use super::comparison::no_operator;
+use super::composite_types::{cast_to_record, is_record_type};
 use super::operands::Operands;
 use super::raw::{Raw, SharedOperands, Typed, boolean, has_srf, lower};
 use super::scope::{Clause, Scope};
@@ -147,6 +148,14 @@ impl Analyzer<'_> {
         pos: ast::Pos,
         clause: Clause,
     ) -> Result<Raw> {
+        if matches!(value, ast::Expr::Row(..)) && self.has_postgres_overloads() {
+            let forward = self.row_between(scope, [value, low, high], pos, clause)?;
+            if !is_symmetric {
+                return Ok(forward);
+            }
+            let backward = self.row_between(scope, [value, high, low], pos, clause)?;
+            return Ok(Raw::Or(Box::new(forward), Box::new(backward)));
+        }
         let mut shared = SharedOperands::default();
         let value = shared.add(self.expr(scope, value, clause)?);
         let mut bounds = [self.expr(scope, low, clause)?, self.expr(scope, high, clause)?];
@@ -207,7 +216,13 @@ impl Analyzer<'_> {
                 self.common_spec(SqlType::Interval, &[TypeSpec::new(SqlType::Interval, typmod)]);
             return Ok(Typed::of(Raw::Const(Datum::Interval(interval?)), spec));
         }
-        let spec = self.cast_type(ty)?;
+        let spec = match self.cast_type(ty) {
+            Err(_) if is_record_type(ty) && self.has_postgres_overloads() => {
+                let value = self.expr(scope, e, clause)?;
+                return cast_to_record(value, ty);
+            }
+            spec => spec?,
+        };
         let is_string =
             |e: &ast::Expr| matches!(e, ast::Expr::Literal(Literal::String(_) | Literal::Null, _));
         let typed = match (e, spec.ty) {

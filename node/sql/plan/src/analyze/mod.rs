@@ -79,6 +79,7 @@ mod types;
 mod utility;
 mod version_gate;
 mod view;
+mod wildcards;
 mod window;
 mod with;
 mod write;

@@ -168,7 +168,7 @@ impl Analyzer<'_> {
         let mut scope = Scope::default();
         let mut rows = Vec::with_capacity(values.rows.len());
         for row in &values.rows {
-            rows.push(self.exprs(&mut scope, row, Clause::Plain("VALUES"))?);
+            rows.push(self.row_values(&mut scope, row, Clause::Plain("VALUES"))?);
         }
         let width = rows.first().map_or(0, Vec::len);
         if rows.iter().any(|row| row.len() != width) {

@@ -321,7 +321,7 @@ impl Analyzer<'_> {
         clause: Clause,
     ) -> Result<Raw> {
         let left = match left {
-            ast::Expr::Row(items, _) => self.exprs(scope, items, clause)?,
+            ast::Expr::Row(items, _) => self.row_values(scope, items, clause)?,
             single => vec![self.expr(scope, single, clause)?],
         };
         let mut nested = self.nested(scope, query, clause)?;

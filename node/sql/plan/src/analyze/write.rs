@@ -225,6 +225,7 @@ impl Analyzer<'_> {
         let table = self.snapshot.widened(table.require(&mut self.needs, run_as, privilege));
         let targets = insert_targets(&insert.columns, &table)?;
         let named = !insert.columns.is_empty();
+        let insert = &*self.with_expanded_values(insert)?;
         let ((rows, targets), listed) =
             self.with_calls(|this| this.insert_source(&table, &insert.source, targets, named))?;
         let ignored =
