@@ -61,7 +61,13 @@ impl Cursor<'_> {
         let right = self.table_expr()?;
         let constraint = match self.expr_after("ON")? {
             Some(condition) => JoinConstraint::On(condition),
-            None if self.eat_word("USING") => JoinConstraint::Using(self.paren_idents()?),
+            None if self.eat_word("USING") => {
+                let columns = self.paren_idents()?;
+                if self.at_word("AS") && self.peek_nth_word(1).as_deref() != Some("OF") {
+                    return Err(ParseError::unsupported("an alias after USING", self.pos()));
+                }
+                JoinConstraint::Using(columns)
+            }
             None => return Err(ParseError::syntax("syntax error: JOIN needs ON or USING", pos)),
         };
         Ok(Join { left, right, kind, constraint, pos })

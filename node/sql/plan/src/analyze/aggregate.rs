@@ -108,7 +108,7 @@ impl Analyzer<'_> {
             return Err(SqlError::unsupported("a named or VARIADIC argument of an aggregate"));
         }
         let keys = call.order_by.iter().chain(&call.within_group);
-        let keys = keys.map(|key| Ok((key, self.expr(scope, &key.expr, clause)?)));
+        let keys = keys.map(|key| Ok((key, self.key_expr(scope, &key.expr, clause)?)));
         let keys: Vec<Key<'_>> = keys.collect::<Result<_>>()?;
         // The keys of ORDER BY are no operands, but those of WITHIN GROUP are.
         let sorted = keys.iter().skip(call.order_by.len()).map(|it| &it.1);

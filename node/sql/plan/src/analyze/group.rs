@@ -43,9 +43,9 @@ impl Analyzer<'_> {
     ) -> Result<Node> {
         let (mut keys, mut seen) = (Vec::new(), Vec::new());
         group_by.keys.retain(|key| {
-            match key {
+            match &key.expr {
                 Raw::Column(id) if seen.contains(id) => return false,
-                Raw::Column(id) if group_by.sets.is_empty() => {
+                Raw::Column(id) if group_by.sets.is_empty() && !key.is_ragged => {
                     seen.push(*id);
                     keys.push(*id);
                 }
@@ -65,22 +65,17 @@ impl Analyzer<'_> {
             groupings,
             determined,
         };
-        for e in exprs {
-            match grouping.key_column(e) {
+        for (at, e) in exprs.into_iter().enumerate() {
+            match grouping.output_key(at, e).or_else(|| grouping.key_column(e)) {
                 Some(id) => *e = Raw::Column(id),
                 None => e.rewrite_down(&mut |part| grouping.replace(part))?,
             }
         }
-        let Grouping {
-            group_by: GroupBy { keys: mut values, sets },
-            keys,
-            mut aggregates,
-            groupings,
-            determined,
-            ..
-        } = grouping;
+        let Grouping { group_by, keys, mut aggregates, groupings, determined, .. } = grouping;
         self.bind(|it| it.grouping_keys.extend(determined));
 
+        let (mut values, is_ragged): (Vec<Raw>, Vec<bool>) =
+            group_by.keys.into_iter().map(|key| (key.expr, key.is_ragged)).unzip();
         let plan = self.plan_srfs(plan, &mut Vec::from_iter(&mut values))?;
         let operands = aggregates.iter_mut().flat_map(|(.., operands)| operands);
         let plan = self.plan_subqueries(plan, values.iter_mut().chain(operands))?;
@@ -89,8 +84,44 @@ impl Analyzer<'_> {
             .map(|(id, it, operands)| Ok((id, it.call(lower_all(operands)?))));
         let groups = keys.into_iter().zip(lower_all(values)?).collect();
         let mut aggregate = logical::Aggregate { groups, aggs: aggs.collect::<Result<_>>()? };
+        let [before, after] = self.strip_keys(&mut aggregate, &is_ragged)?;
+        let plan = self.aggregate_sets(plan.then(before), aggregate, group_by.sets, &groupings);
+        Ok(plan.then(after))
+    }
+
+    /// Groups by the ragged keys without their padding, and shows one of each group's values.
+    /// Returns the computations before and after the aggregation.
+    fn strip_keys(
+        &mut self,
+        aggregate: &mut logical::Aggregate,
+        is_ragged: &[bool],
+    ) -> Result<[Op; 2]> {
+        let (mut before, mut after) = (Vec::new(), Vec::new());
+        for (group, _) in aggregate.groups.iter_mut().zip(is_ragged).filter(|it| *it.1) {
+            let (padded, stripped, any) = (self.ids.add(), self.ids.add(), self.ids.add());
+            let (shown, value) =
+                std::mem::replace(group, (stripped, self.without_padding(padded)?));
+            before.push((padded, value));
+            let call = Aggregate::new(AggKind::AnyNotNull, SqlType::Bpchar, SqlType::Bpchar);
+            aggregate.aggs.push((any, call.call(vec![Expr::Column(padded)])));
+            // A grouping set that lacks the key still has the aggregate.
+            let is_absent = Expr::IsNull(Box::new(Expr::Column(stripped)), false);
+            let branches = vec![(is_absent, Expr::Const(Datum::Null))];
+            after.push((shown, Expr::Case { branches, otherwise: Box::new(Expr::Column(any)) }));
+        }
+        Ok([before, after].map(Op::Compute))
+    }
+
+    /// Adds an aggregation for all grouping sets. `groupings` are its calls of GROUPING.
+    fn aggregate_sets(
+        &mut self,
+        plan: Node,
+        mut aggregate: logical::Aggregate,
+        sets: Vec<Vec<bool>>,
+        groupings: &[ColumnId],
+    ) -> Node {
         if sets.is_empty() {
-            return Ok(plan.then(Op::Aggregate(aggregate)));
+            return plan.then(Op::Aggregate(aggregate));
         }
         let expand = Expand {
             keys: aggregate.groups,
@@ -112,13 +143,19 @@ impl Analyzer<'_> {
         }
         let groups = expand.keys.iter().map(|(id, _)| *id).chain([expand.number]);
         aggregate.groups = groups.map(|id| (id, Expr::Column(id))).collect();
-        Ok(plan.then(Op::Expand(Box::new(expand))).then(Op::Aggregate(aggregate)))
+        plan.then(Op::Expand(Box::new(expand))).then(Op::Aggregate(aggregate))
     }
 }
 
 impl Grouping<'_> {
     fn key_column(&self, e: &Raw) -> Option<ColumnId> {
-        self.group_by.keys.iter().zip(&self.keys).find(|(key, _)| *key == e).map(|(_, id)| *id)
+        self.group_by.keys.iter().zip(&self.keys).find(|(key, _)| key.expr == *e).map(|(_, id)| *id)
+    }
+
+    /// Returns the column of the key that names the output column `at`, whose expression is `e`.
+    fn output_key(&self, at: usize, e: &Raw) -> Option<ColumnId> {
+        let mut keys = self.group_by.keys.iter().zip(&self.keys);
+        keys.find(|(key, _)| key.output == Some(at) && key.expr == *e).map(|(_, id)| *id)
     }
 
     /// Replaces a subexpression with its column of the grouped row. Returns false if the caller

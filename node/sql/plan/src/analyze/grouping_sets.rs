@@ -15,9 +15,20 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::raw::Raw;
 
+/// A key of GROUP BY.
+#[derive(PartialEq)]
+pub(super) struct GroupKey {
+    pub(super) expr: Raw,
+    /// The output column that it names. Two columns with one expression are two keys, which a
+    /// grouping set can have separately.
+    pub(super) output: Option<usize>,
+    /// Whether it is a `bpchar` without a length, whose padding must not separate groups.
+    pub(super) is_ragged: bool,
+}
+
 /// The keys of a GROUP BY, and its grouping sets.
 pub(super) struct GroupBy {
-    pub(super) keys: Vec<Raw>,
+    pub(super) keys: Vec<GroupKey>,
     /// For each set, whether it has each key. Empty unless there are several sets.
     pub(super) sets: Vec<Vec<bool>>,
 }
@@ -25,7 +36,7 @@ pub(super) struct GroupBy {
 impl GroupBy {
     /// Expands the grouping sets over the analyzed `expressions` of a GROUP BY.
     pub(super) fn new(
-        expressions: Vec<Raw>,
+        expressions: Vec<GroupKey>,
         grouping: Option<&ast::Grouping>,
         limits: &Limits,
     ) -> Result<Self> {
@@ -69,15 +80,16 @@ impl GroupBy {
 
     /// Whether every set has this expression as a key.
     pub(super) fn is_always_key(&self, e: &Raw) -> bool {
-        let at = self.keys.iter().position(|key| key == e);
-        at.is_some_and(|at| self.sets.iter().all(|set| set.get(at) == Some(&true)))
+        let is_always = |at: usize| self.sets.iter().all(|set| set.get(at) == Some(&true));
+        self.keys.iter().enumerate().any(|(at, key)| key.expr == *e && is_always(at))
     }
 
     /// Returns the value of `GROUPING(arguments)` for each set: a bit per argument that it lacks.
     pub(super) fn grouping_values(&self, arguments: &[Raw]) -> Result<Vec<i64>> {
         let mut values = vec![0; self.sets.len().max(1)];
         for argument in arguments {
-            let at = self.keys.iter().position(|key| key == argument).ok_or_else(|| {
+            let keys = self.keys.iter().enumerate().filter(|(_, key)| key.expr == *argument);
+            let (at, _) = keys.min_by_key(|(_, key)| key.output).ok_or_else(|| {
                 SqlError::new(
                     SqlState::GROUPING_ERROR,
                     "arguments to GROUPING must be grouping expressions of the associated query level",

@@ -262,16 +262,18 @@ impl Analyzer<'_> {
     /// Returns the value of a column of USING. If it can come from the right side, its type must
     /// hold the values of both.
     fn merged_value(&mut self, kind: JoinKind, left: Typed, right: Typed) -> Result<Typed> {
-        if !kind.keeps_right() && (left.ty() == right.ty() || !self.has_postgres_overloads()) {
+        let is_alike = left.spec == right.spec || left.ty().element() == SqlType::Record;
+        if !kind.keeps_right() && (is_alike || !self.has_postgres_overloads()) {
             return Ok(left);
         }
         if !kind.keeps_right() {
-            // PostgreSQL always takes the common type, in an inner join from a side that has it.
+            // PostgreSQL always takes the common type without a length or precision, in an inner
+            // join from a side that has just that.
             let ty = common_type("JOIN/USING", &[left.ty(), right.ty()], self.semantics())?;
             let collation = left.collation;
-            let expr = match self.coerce_implicit(left, ty)? {
-                Raw::Cast { .. } if kind == JoinKind::Inner && right.ty() == ty => right.expr,
-                expr => expr,
+            let expr = match kind == JoinKind::Inner && right.spec == TypeSpec::plain(ty) {
+                true => right.expr,
+                false => self.coerce_implicit(left, ty)?,
             };
             return Ok(Typed { collation, ..Typed::new(expr, ty) });
         }

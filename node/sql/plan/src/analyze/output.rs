@@ -11,13 +11,13 @@ use std::collections::HashSet;
 
 use crdb_sql_expr::{Expr, KeyOrder, SortKey};
 use crdb_sqlfront::ast;
-use crdb_value::{Datum, Result, SqlError, SqlState};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::collate::{SortKeys, ordered};
 use super::effects::defer_guarded_subqueries;
-use super::raw::{Raw, Unplanned, has_effects, has_srf, lower, lower_all};
-use crate::logical::{Node, Op, Subplan};
+use super::raw::{Raw, Typed, Unplanned, has_effects, has_srf, lower, lower_all};
+use crate::logical::{ColumnId, Node, Op, Subplan};
 
 /// The expressions that a SELECT evaluates for each row. Its clauses name them by position.
 pub(super) struct SelectList {
@@ -26,13 +26,16 @@ pub(super) struct SelectList {
     items: usize,
     pub(super) is_distinct: bool,
     pub(super) distinct_on: Vec<usize>,
+    /// The expressions whose padding DISTINCT has to ignore.
+    pub(super) ragged: Vec<usize>,
     /// The sort keys, each with its order and the keys of its collation.
     pub(super) sort: Vec<(usize, KeyOrder, Option<SortKeys>)>,
 }
 
 impl SelectList {
     pub(super) fn new(exprs: Vec<Raw>, is_distinct: bool) -> Self {
-        Self { items: exprs.len(), exprs, is_distinct, distinct_on: Vec::new(), sort: Vec::new() }
+        let (distinct_on, ragged, sort) = Default::default();
+        Self { items: exprs.len(), exprs, is_distinct, distinct_on, ragged, sort }
     }
 
     /// Returns the position of a key, which is added unless the list has it.
@@ -85,20 +88,38 @@ impl Analyzer<'_> {
         plan = self.evaluate(plan, early.collect())?;
         let column =
             |at: usize| lower(list.exprs.get(at).cloned().unwrap_or(Raw::Const(Datum::Null)));
+        let distinct =
+            if list.is_distinct { (0..list.items).collect() } else { list.distinct_on.clone() };
+        let (mut distinct_keys, mut stripped) = (Vec::new(), Vec::new());
+        for at in distinct {
+            distinct_keys.push(match column(at)? {
+                Expr::Column(padded) if list.ragged.contains(&at) => {
+                    let id = self.ids.add();
+                    stripped.push((id, self.without_padding(padded)?));
+                    Expr::Column(id)
+                }
+                key => key,
+            });
+        }
+        plan = plan.then(Op::Compute(stripped));
         if list.is_distinct {
-            plan = plan.then(Op::Distinct((0..list.items).map(column).collect::<Result<_>>()?));
+            plan = plan.then(Op::Distinct(std::mem::take(&mut distinct_keys)));
         }
         let key = |(at, order, keys)| Ok(SortKey { expr: ordered(keys, column(at)?), order });
         plan = plan.then(Op::Sort(list.sort.iter().copied().map(key).collect::<Result<_>>()?));
         if !list.distinct_on.is_empty() {
-            plan = plan.then(Op::Distinct(
-                list.distinct_on.iter().copied().map(column).collect::<Result<_>>()?,
-            ));
+            plan = plan.then(Op::Distinct(distinct_keys));
         }
         let late = list.exprs.iter_mut().zip(part(true)).filter_map(|(e, is)| is.then_some(e));
         plan = self.evaluate(plan, late.collect())?;
         list.exprs.truncate(list.items);
         self.computed(plan, list.exprs)
+    }
+
+    /// Returns a column of the type `bpchar` without its trailing spaces.
+    pub(super) fn without_padding(&mut self, column: ColumnId) -> Result<Expr> {
+        let padded = Typed::new(Raw::Column(column), SqlType::Bpchar);
+        lower(self.coerce_implicit(padded, SqlType::Text)?)
     }
 
     /// Evaluates expressions for each row, and replaces each with its column.

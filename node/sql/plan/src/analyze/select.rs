@@ -1,11 +1,11 @@
 //! Analysis of SELECT: FROM, WHERE, GROUP BY, HAVING, the select list, DISTINCT and ORDER BY.
 
 use crdb_sqlfront::ast;
-use crdb_value::{Result, SqlError, SqlState, SqlType};
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::bindings::{record_pos, wildcard_pos};
-use super::grouping_sets::GroupBy;
+use super::grouping_sets::{GroupBy, GroupKey};
 use super::output::SelectList;
 use super::output_name::{is_named_by_subquery, output_name};
 use super::query::output_position;
@@ -51,16 +51,21 @@ impl Analyzer<'_> {
         let (exprs, columns): (Vec<Raw>, Vec<Column>) =
             items.into_iter().map(|it| (it.typed.expr, it.column)).unzip();
         let mut list = SelectList::new(exprs, matches!(select.distinct, ast::Distinct::Distinct));
+        list.ragged
+            .extend((0..).zip(&columns).filter(|it| self.is_ragged(it.1.spec())).map(|it| it.0));
         self.gate_distinct_order(if is_distinct { order_by } else { &[] })?;
         self.order_by(&mut scope, order_by, &columns, &mut list)?;
         if let ast::Distinct::On(exprs) = &select.distinct {
             for e in exprs {
-                let (at, ty, collation) = match output_position(e, &columns)? {
+                let (at, ty, collation) = match self.key_position(e, &columns)? {
                     Some(at) => output_key(&columns, at),
                     None => {
-                        let Typed { expr, spec, collation } = self.expr(&mut scope, e, SELECT)?;
+                        let Typed { expr, spec, collation } =
+                            self.key_expr(&mut scope, e, SELECT)?;
                         self.check_fields_comparable(spec)?;
-                        (list.position_of(expr), spec.ty, collation)
+                        let at = list.position_of(expr);
+                        list.ragged.extend(self.is_ragged(spec).then_some(at));
+                        (at, spec.ty, collation)
                     }
                 };
                 self.check_key(collation)?;
@@ -244,16 +249,17 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         list: &[ast::Expr],
         items: &[OutputItem],
-    ) -> Result<Vec<Raw>> {
+    ) -> Result<Vec<GroupKey>> {
         let (mut groups, mut columns) = (Vec::new(), Vec::<Column>::new());
         columns.extend(items.iter().filter(|_| !list.is_empty()).map(|i| i.column.clone()));
         for e in list {
             // A name means the query's own column, else an output column, else an outer query's.
-            let by_number = matches!(e, ast::Expr::Literal(ast::Literal::Number(_), _));
+            let by_number = matches!(e, ast::Expr::Literal(ast::Literal::Number(_), _))
+                || self.has_postgres_overloads() && signed_number(e).is_some();
             let typed = if by_number {
                 None
             } else {
-                match self.expr(scope, e, Clause::Plain("GROUP BY")) {
+                match self.key_expr(scope, e, Clause::Plain("GROUP BY")) {
                     Ok(typed) if is_shadowed(&typed, output_position(e, &columns)?, items) => {
                         self.gate("an output name in GROUP BY that an outer query also has")?;
                         None
@@ -280,37 +286,77 @@ impl Analyzer<'_> {
                     Err(error) => return Err(error),
                 }
             };
-            let typed = match typed {
-                Some(typed) => typed,
+            let (output, typed) = match typed {
+                Some(typed) => (items.iter().position(|it| it.typed.expr == typed.expr), typed),
                 None => {
-                    let at = output_position(e, &columns)?;
+                    let at = self.key_position(e, &columns)?;
                     let item = at.and_then(|at| items.get(at));
                     let item = item.ok_or_else(|| {
                         SqlError::internal("a GROUP BY item names no output column")
                     })?;
-                    Typed { expr: self.copy_of(&item.typed.expr)?, ..item.typed }
+                    (at, Typed { expr: self.copy_of(&item.typed.expr)?, ..item.typed })
                 }
             };
-            let reads_aggregate = |it: &Unplanned| {
-                let Unplanned::Subquery(sub) = it else { return false };
-                sub.outer_columns.iter().any(|id| scope.column(*id).is_none())
-            };
-            if has_aggregate(&typed.expr) || typed.expr.has(reads_aggregate) {
-                return Err(SqlError::new(
-                    SqlState::GROUPING_ERROR,
-                    "aggregate functions are not allowed in GROUP BY",
-                )
-                .with_position(e.pos().0));
-            }
-            if matches!(e, ast::Expr::Subquery(..)) && needs_apply(&typed.expr) {
-                self.gate("a correlated subquery in GROUP BY")?;
-            }
-            check_ordered(typed.ty(), "equality").map_err(|it| it.with_position(e.pos().0))?;
-            self.check_key(typed.collation)?;
-            self.check_fields_comparable(typed.spec)?;
-            groups.push(typed.expr);
+            self.check_group_key(scope, e, &typed)?;
+            let output = output.filter(|_| self.has_postgres_overloads());
+            groups.push(GroupKey {
+                is_ragged: self.is_ragged(typed.spec),
+                expr: typed.expr,
+                output,
+            });
         }
         Ok(groups)
+    }
+
+    /// Fails unless `typed`, the analyzed form of `e`, can be a key of GROUP BY.
+    fn check_group_key(&mut self, scope: &Scope, e: &ast::Expr, typed: &Typed) -> Result<()> {
+        let reads_aggregate = |it: &Unplanned| {
+            let Unplanned::Subquery(sub) = it else { return false };
+            sub.outer_columns.iter().any(|id| scope.column(*id).is_none())
+        };
+        if has_aggregate(&typed.expr) || typed.expr.has(reads_aggregate) {
+            return Err(SqlError::new(
+                SqlState::GROUPING_ERROR,
+                "aggregate functions are not allowed in GROUP BY",
+            )
+            .with_position(e.pos().0));
+        }
+        if matches!(e, ast::Expr::Subquery(..)) && needs_apply(&typed.expr) {
+            self.gate("a correlated subquery in GROUP BY")?;
+        }
+        check_ordered(typed.ty(), "equality").map_err(|it| it.with_position(e.pos().0))?;
+        self.check_key(typed.collation)?;
+        self.check_fields_comparable(typed.spec)
+    }
+
+    /// Analyzes a key of GROUP BY, ORDER BY or DISTINCT ON. A parameter without a type is text.
+    pub(super) fn key_expr(
+        &mut self,
+        scope: &mut Scope,
+        e: &ast::Expr,
+        clause: Clause,
+    ) -> Result<Typed> {
+        let key = self.expr(scope, e, clause)?;
+        if self.check_determined(&key).is_ok() {
+            return Ok(key);
+        }
+        Ok(Typed::new(self.coerce_implicit(key, SqlType::Text)?, SqlType::Text))
+    }
+
+    /// Like [`output_position`]. In PostgreSQL, a minus sign is a part of the number.
+    fn key_position(&self, e: &ast::Expr, columns: &[Column]) -> Result<Option<usize>> {
+        let number = signed_number(e).filter(|_| self.has_postgres_overloads());
+        let Some((is_negative, digits)) = number else { return output_position(e, columns) };
+        if digits.parse::<i32>().is_err() {
+            return Err(SqlError::syntax("non-integer constant as a key").with_position(e.pos().0));
+        }
+        let number = format!("{}{digits}", if is_negative { "-" } else { "" });
+        output_position(&ast::Expr::Literal(ast::Literal::Number(number), e.pos()), columns)
+    }
+
+    /// Whether equal values of a type may differ in their padding, which a key has to ignore.
+    fn is_ragged(&self, spec: TypeSpec) -> bool {
+        spec.ty == SqlType::Bpchar && spec.typmod < 0 && self.has_postgres_overloads()
     }
 
     fn order_by(
@@ -321,7 +367,7 @@ impl Analyzer<'_> {
         list: &mut SelectList,
     ) -> Result<()> {
         for key in order_by {
-            let (at, ty, collation) = match output_position(&key.expr, columns)? {
+            let (at, ty, collation) = match self.key_position(&key.expr, columns)? {
                 Some(at) => {
                     check_unambiguous(&key.expr, columns, &list.exprs, at)?;
                     output_key(columns, at)
@@ -332,7 +378,7 @@ impl Analyzer<'_> {
                 }
                 None => {
                     let Typed { expr, spec, collation } =
-                        self.expr(scope, &key.expr, Clause::WithAggregates("ORDER BY"))?;
+                        self.key_expr(scope, &key.expr, Clause::WithAggregates("ORDER BY"))?;
                     self.check_fields_comparable(spec)?;
                     (list.position_of(expr), spec.ty, collation)
                 }
@@ -363,6 +409,16 @@ impl Analyzer<'_> {
         })?;
         Ok(())
     }
+}
+
+/// Returns whether a number with any minus signs is negative, and its digits.
+fn signed_number(mut e: &ast::Expr) -> Option<(bool, &str)> {
+    let mut is_negative = false;
+    while let ast::Expr::Unary { op: ast::UnaryOp::Minus, expr, .. } = e {
+        (is_negative, e) = (!is_negative, expr);
+    }
+    let ast::Expr::Literal(ast::Literal::Number(digits), _) = e else { return None };
+    Some((is_negative, digits))
 }
 
 /// Returns the position, the type and the collation of a key that is the output column `at`.

@@ -106,7 +106,7 @@ impl Analyzer<'_> {
         let exprs = spec.partition_by.iter().chain(spec.order_by.iter().map(|key| &key.expr));
         // A named window is out of scope in its own keys, or the analysis would never end.
         let windows = std::mem::take(&mut scope.windows);
-        let keys: Result<Vec<Typed>> = exprs.map(|key| self.expr(scope, key, clause)).collect();
+        let keys: Result<Vec<Typed>> = exprs.map(|key| self.key_expr(scope, key, clause)).collect();
         scope.windows = windows;
         let (keys, partitioning) = (keys?, spec.partition_by.len());
         keys.iter().try_for_each(|it| self.check_fields_comparable(it.spec))?;
