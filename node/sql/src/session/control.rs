@@ -398,7 +398,8 @@ impl Session {
     }
 
     /// Restores all variables, and returns the changed ones to report to the client.
-    pub(super) fn restore(&mut self, vars: Vars) -> Vec<(String, String)> {
+    pub(super) fn restore(&mut self, mut vars: Vars) -> Vec<(String, String)> {
+        vars.keep_declared(&self.info.env.vars);
         let before = std::mem::replace(&mut self.info.env.vars, vars);
         let changed = self.info.env.vars.reported_changes(&before);
         self.reapply_variables();

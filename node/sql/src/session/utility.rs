@@ -286,6 +286,8 @@ impl Session {
                 self.fix_exported_snapshot().await?;
             } else if !change.local || self.has_variable_scope() {
                 changed.extend(self.change_variable(change).await?);
+            } else {
+                self.info.env.vars.declare(&change.name);
             }
         }
         Ok(changed)

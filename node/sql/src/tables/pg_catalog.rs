@@ -243,7 +243,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
         "pg_settings",
         &[("name", S::Text), ("setting", S::Text), ("category", S::Text), ("short_desc", S::Text)],
         |info| {
-            let all = info.env.vars.all();
+            let all = info.env.vars.all().map(|(name, it)| (name, info.env.vars.listed(name, it)));
             Ok(all.map(|(n, v)| vec![text(n), text(v), text("Session"), text("")]).collect())
         },
     ),

@@ -245,12 +245,14 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
         ast::Show::All => {
             let names = info.env.vars.all().map(|(name, _)| name);
             names
-                .map(|name| Ok(vec![text(name), text(info.env.variable(name)?)]))
+                .map(|name| {
+                    Ok(vec![text(name), text(info.env.vars.shown(name, info.env.variable(name)?))])
+                })
                 .collect::<Result<_>>()?
         }
         ast::Show::Variable { name, pos } => {
             let value = info.env.variable(column_of(name)).map_err(|e| e.with_position(pos.0))?;
-            vec![vec![text(value)]]
+            vec![vec![text(info.env.vars.shown(column_of(name), value))]]
         }
         ast::Show::ClusterSetting { name, .. } => vec![vec![settings::value(info, name)?]],
         ast::Show::ClusterSettings { all } => settings::rows(info, *all),

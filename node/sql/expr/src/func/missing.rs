@@ -16,6 +16,11 @@ const NAMES: &[&str] = &[
     "daterange int4range int8range numrange tsrange tstzrange range_agg range_intersect_agg \
      isempty lower_inc lower_inf upper_inc upper_inf phraseto_tsquery plainto_tsquery setweight \
      to_tsquery to_tsvector websearch_to_tsquery json_to_tsvector jsonb_to_tsvector",
+    // The mappings to XML.
+    "cursor_to_xml cursor_to_xmlschema database_to_xml database_to_xml_and_xmlschema \
+     database_to_xmlschema query_to_xml query_to_xml_and_xmlschema query_to_xmlschema \
+     schema_to_xml schema_to_xml_and_xmlschema schema_to_xmlschema table_to_xml \
+     table_to_xml_and_xmlschema table_to_xmlschema",
     // The ciphers of pgcrypto, except those that start with `pgp_`.
     "armor dearmor decrypt decrypt_iv encrypt encrypt_iv",
     // System information.

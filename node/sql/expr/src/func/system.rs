@@ -1,10 +1,12 @@
 //! System information, catalog, array and id generation functions.
 
 use crdb_sql_catalog::regions::{Regions, no_regions_error};
-use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
+use crdb_value::{Datum, Decimal, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
-use super::builtin::t::{BOOL, INT, INT8, OID, TEXT};
-use super::builtin::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at, text};
+use super::builtin::t::{BOOL, INT, INT8, NUM, OID, TEXT};
+use super::builtin::{
+    Arg, Builtin, Ret, array_at, bool_at, decimal_at, int_at, length, str_at, text,
+};
 use super::catalog::{
     constraint_text, expression_text, index_text, oid_at, partition_ancestors,
     partition_constraint_text, partition_key_text, rule_text, serial_sequence, table_is_visible,
@@ -42,10 +44,10 @@ fn current_setting(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let changes = ctx.env.changes.lock();
     let set = changes.iter().rev().find(|change| change.name == name);
     if let Some(value) = set.and_then(|change| change.value.as_deref()) {
-        return text(value);
+        return text(ctx.env.vars.shown(&name, value));
     }
     match ctx.env.variable(&name) {
-        Ok(value) => text(value),
+        Ok(value) => text(ctx.env.vars.shown(&name, value)),
         Err(_) if ctx.env.is_detached && name.contains('.') => {
             Err(detached_error("custom variables"))
         }
@@ -75,7 +77,7 @@ fn set_config(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         None => None,
     };
     value.iter().try_for_each(|value| ctx.env.check_assignment(&name, value))?;
-    let shown = text(value.as_deref().unwrap_or_default());
+    let shown = text(ctx.env.vars.shown(&name, value.as_deref().unwrap_or_default()));
     let local = local.as_bool() == Some(true);
     ctx.env.changes.lock().push(VarChange { name, value, local });
     shown
@@ -91,22 +93,24 @@ fn to_reg_oid(ctx: &EvalCtx<'_>, ty: S, args: &[Datum]) -> Result<Datum> {
 }
 
 /// Formats a byte count in the largest unit in which it is at least 10, rounded.
-fn pretty_size(bytes: i128) -> String {
-    let (sign, mut size) = (if bytes < 0 { "-" } else { "" }, bytes.unsigned_abs());
-    if size < 10 * 1024 {
-        return format!("{bytes} bytes");
+fn pretty_size(bytes: &Decimal) -> Result<Datum> {
+    if !matches!(bytes, Decimal::Finite(_)) {
+        return text(format!("{bytes} PB"));
+    }
+    let number = |it: i64| Decimal::from(it);
+    if bytes.abs() < number(10 * 1024) {
+        return text(format!("{bytes} bytes"));
     }
     // Count in half units, so that the last division can round.
-    size >>= 9;
-    let mut unit = "kB";
+    let (mut halves, mut unit) = (bytes.abs().div_truncated(&number(512))?, "kB");
     for larger in ["MB", "GB", "TB", "PB"] {
-        if size < 20 * 1024 - 1 {
+        if halves < number(20 * 1024 - 1) {
             break;
         }
-        size >>= 10;
-        unit = larger;
+        (halves, unit) = (halves.div_truncated(&number(1024))?, larger);
     }
-    format!("{sign}{} {unit}", size.div_ceil(2))
+    let sign = if *bytes < Decimal::zero() { "-" } else { "" };
+    text(format!("{sign}{} {unit}", halves.add(&number(1))?.div_truncated(&number(2))?))
 }
 
 /// Formats a function's argument types, or its result type.
@@ -198,7 +202,7 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .stable(),
     Builtin::new("to_regtype", &[TEXT], S::Regtype, |c, a| to_reg_oid(c, S::Regtype, a)).stable(),
-    Builtin::new("pg_size_pretty", &[INT8], S::Text, |_, a| text(pretty_size(int_at(a, 0).into()))),
+    Builtin::new("pg_size_pretty", &[INT8], S::Text, |_, a| pretty_size(&int_at(a, 0).into())),
     // CockroachDB uses this for telemetry. It is a no-op here.
     Builtin::new("crdb_internal.increment_feature_counter", &[TEXT], S::Bool, |_, _| {
         Ok(Datum::Bool(true))
@@ -344,4 +348,5 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::added("pg_ts_dict_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Null)),
     Builtin::added("pg_ts_parser_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Null)),
     Builtin::added("pg_ts_template_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Null)),
+    Builtin::added("pg_size_pretty", &[NUM], S::Text, |_, a| pretty_size(&decimal_at(a, 0))),
 ];

@@ -12,6 +12,7 @@ impl Vars {
             VarKind::Bool | VarKind::OneOf(["on", "off"] | ["on"] | ["off"]) => ("bool", None),
             VarKind::Int(low, high) => ("integer", Some([low, high])),
             VarKind::Duration => ("integer", Some([0, i32::MAX.into()])),
+            VarKind::Size(_) => ("integer", None),
             VarKind::OneOf(_) => ("enum", None),
             VarKind::Fixed if self.value(variable).parse::<i32>().is_ok() => ("integer", None),
             VarKind::Fixed if matches!(variable.default, "on" | "off") => ("bool", None),
@@ -38,7 +39,12 @@ impl Vars {
             None => [Datum::Null, Datum::Null],
         };
         Some(vec![
-            if variable.kind == VarKind::Duration { Datum::text("ms") } else { Datum::Null },
+            match variable.kind {
+                VarKind::Duration => Datum::text("ms"),
+                VarKind::Size(1) => Datum::text("kB"),
+                VarKind::Size(unit) => Datum::text(format!("{unit}kB")),
+                _ => Datum::Null,
+            },
             Datum::Null,
             Datum::text(if is_fixed { "internal" } else { "user" }),
             Datum::text(vartype),
@@ -46,8 +52,8 @@ impl Vars {
             low,
             high,
             choices,
-            Datum::text(boot),
-            Datum::text(reset),
+            Datum::text(self.listed(name, boot)),
+            Datum::text(self.listed(name, reset)),
         ])
     }
 }

@@ -1,6 +1,6 @@
 //! Session variables: their definitions, validation and current values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_settings::Dialect;
 use crdb_sql_catalog::NO_ROLE;
@@ -11,6 +11,8 @@ use crdb_value::{Interval, Result, SqlError, SqlState};
 use crate::func::POSTGRES_VERSION;
 
 mod description;
+mod missing;
+mod units;
 
 /// The type of a variable's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,8 +22,8 @@ enum VarKind {
     Int(i64, i64),
     /// A duration; a bare number means milliseconds.
     Duration,
-    /// An amount of memory, kept as it was written.
-    Size,
+    /// An amount of memory, kept as it was written. It is counted in units of this many kB.
+    Size(u32),
     Zone,
     OneOf(&'static [&'static str]),
     /// An output style, which must be ISO, and the field order for ambiguous input.
@@ -152,7 +154,7 @@ const IGNORED_VARIABLES: &[Variable] = &[
     var("default_table_access_method", "heap", VarKind::OneOf(&["heap"])),
     var("default_tablespace", "", VarKind::Text),
     var("default_with_oids", "off", VarKind::OneOf(&["off"])),
-    var("effective_cache_size", "4GB", VarKind::Size),
+    var("effective_cache_size", "4GB", VarKind::Size(8)),
     var("enable_bitmapscan", "on", ON_OFF),
     var("enable_experimental_alter_column_type_general", "off", ON_OFF),
     var("enable_hashagg", "on", ON_OFF),
@@ -172,13 +174,15 @@ const IGNORED_VARIABLES: &[Variable] = &[
     var("lc_monetary", "C", VarKind::Text),
     var("lc_numeric", "C", VarKind::Text),
     var("lc_time", "C", VarKind::Text),
-    var("maintenance_work_mem", "64MB", VarKind::Size),
+    var("maintenance_work_mem", "64MB", VarKind::Size(1)),
     var("max_parallel_workers_per_gather", "0", VarKind::Int(0, 1024)),
     var("quote_all_identifiers", "off", VarKind::OneOf(&["off"])),
     var("row_security", "on", ON_OFF),
     var("session_replication_role", "origin", VarKind::OneOf(&["origin", "replica", "local"])),
-    var("temp_buffers", "8MB", VarKind::Size),
-    var("work_mem", "4MB", VarKind::Size),
+    var("temp_buffers", "8MB", VarKind::Size(8)),
+    var("timezone_abbreviations", "Default", VarKind::OneOf(&["Default"])),
+    var("transform_null_equals", "off", VarKind::OneOf(&["off"])),
+    var("work_mem", "4MB", VarKind::Size(1)),
     var("xmloption", "content", VarKind::OneOf(&["content", "document"])),
 ];
 
@@ -196,6 +200,8 @@ pub struct Vars {
     /// User-defined variables, which have a dot in their name and accept any value.
     custom: BTreeMap<String, String>,
     initial_custom: BTreeMap<String, String>,
+    /// The user-defined variables that were ever set. No RESET or rollback removes one.
+    declared: BTreeSet<String>,
     /// The variables whose last change was a SET LOCAL, with the values that they return to.
     locals: BTreeMap<String, String>,
 }
@@ -242,14 +248,6 @@ fn milliseconds(text: &str) -> Option<u64> {
     let value = number.parse::<f64>().ok()? * factor;
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "range checked")]
     (0.0..=2_147_483_647.0).contains(&value).then(|| value.round() as u64)
-}
-
-/// Whether `text` is a memory size: a number with an optional unit.
-fn is_size(text: &str) -> bool {
-    let text = text.trim();
-    let at = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at_checked(at).unwrap_or_default();
-    number.parse::<u64>().is_ok() && matches!(unit.trim(), "" | "B" | "kB" | "MB" | "GB" | "TB")
 }
 
 /// Converts an offset east of UTC, given as hours or as `interval ...`, to a POSIX time zone.
@@ -309,8 +307,8 @@ fn normalize(variable: &Variable, value: &str, before: &str) -> Result<String> {
             number.to_string()
         }
         VarKind::Duration => milliseconds(value).ok_or_else(bad)?.to_string(),
-        VarKind::Size if is_size(value) => value.trim().to_owned(),
-        VarKind::Size => return Err(bad()),
+        VarKind::Size(unit) if units::size(value, unit).is_some() => value.trim().to_owned(),
+        VarKind::Size(_) => return Err(bad()),
         VarKind::DateStyle => date_style(value, before)
             .ok_or_else(|| unsupported(&["ISO, MDY", "ISO, DMY", "ISO, YMD"]))?,
         VarKind::Zone => {
@@ -368,7 +366,30 @@ impl Vars {
         if let Some(value) = self.custom.get(name) {
             return Ok(value);
         }
-        Ok(self.value(find(name)?))
+        if self.declared.contains(name) && self.dialect().rules().has_postgres_values {
+            return Ok("");
+        }
+        Ok(self.value(self.find(name)?))
+    }
+
+    /// Like [`find`], but a dialect may report PostgreSQL's other variables as unsupported.
+    fn find(&self, name: &str) -> Result<&'static Variable> {
+        find(name).map_err(|error| {
+            match self.dialect().rules().has_version_15_catalogs && missing::is_missing(name) {
+                true => SqlError::unsupported(format!("the configuration parameter \"{name}\"")),
+                false => error,
+            }
+        })
+    }
+
+    /// Records that a variable was set. A user-defined one then exists for the rest of the session.
+    pub fn declare(&mut self, name: &str) {
+        self.declared.extend(name.contains('.').then(|| name.to_owned()));
+    }
+
+    /// Declares the variables of `later`, whose values are being undone.
+    pub fn keep_declared(&mut self, later: &Self) {
+        self.declared.extend(later.declared.iter().cloned());
     }
 
     fn value(&self, variable: &Variable) -> &str {
@@ -388,11 +409,12 @@ impl Vars {
     /// Sets a variable. Returns the name and value if the change must be reported to the client.
     pub fn set(&mut self, name: &str, value: &str) -> Result<Option<(String, String)>> {
         if name.contains('.') {
+            self.declare(name);
             self.locals.remove(name);
             self.custom.insert(name.to_owned(), value.to_owned());
             return Ok(None);
         }
-        let variable = find(name)?;
+        let variable = self.find(name)?;
         let value = normalize(variable, value, self.get(name)?)?;
         Ok(self.store(variable, value))
     }
@@ -437,7 +459,7 @@ impl Vars {
         if name.contains('.') {
             return Ok(value.to_owned());
         }
-        normalize(find(name)?, value, self.get(name)?)
+        normalize(self.find(name)?, value, self.get(name)?)
     }
 
     /// Sets a variable and its reset value without validation, even if it is read-only.
@@ -483,12 +505,13 @@ impl Vars {
     pub fn reset(&mut self, name: &str) -> Result<Option<(String, String)>> {
         self.locals.remove(name);
         if name.contains('.') {
+            self.declare(name);
             self.custom.remove(name);
             self.custom
                 .extend(self.initial_custom.get(name).map(|it| (name.to_owned(), it.clone())));
             return Ok(None);
         }
-        let variable = find(name)?;
+        let variable = self.find(name)?;
         if variable.kind == VarKind::Fixed {
             return Err(SqlError::new(
                 SqlState("55P02"),
