@@ -35,6 +35,8 @@ pub struct CopyIn {
     insert: String,
     /// Values of rows that were not written yet.
     values: Vec<Datum>,
+    /// The number of those rows, which may have no columns.
+    pending: usize,
     /// The size of `values` in bytes.
     bytes: usize,
     /// The last prepared INSERT, with its number of rows.
@@ -60,7 +62,7 @@ impl CopyIn {
     /// Whether enough rows are buffered for an INSERT.
     fn is_full(&self, limits: &Limits) -> bool {
         let rows = (limits.copy_params / self.width().max(1)).clamp(1, limits.copy_rows);
-        self.pending() >= rows || self.bytes >= limits.copy_bytes.min(limits.memory_bytes / 4)
+        self.pending >= rows || self.bytes >= limits.copy_bytes.min(limits.memory_bytes / 4)
     }
 
     /// Whether an INSERT that has run at `catalog` wrote the columns that the input is read for.
@@ -72,10 +74,6 @@ impl CopyIn {
         };
         insert.plan().tables.uses.iter().any(|it| it.writes && it.table == self.table)
             && self.columns.iter().all(is_kept)
-    }
-
-    fn pending(&self) -> usize {
-        self.values.len() / self.width().max(1)
     }
 }
 
@@ -260,9 +258,6 @@ impl Session {
         if named.is_empty() {
             columns.extend(copied_columns(&table.columns).cloned());
         }
-        if columns.is_empty() {
-            return Err(SqlError::unsupported("COPY into a table without columns"));
-        }
         // The COPY may end before its first INSERT.
         let ids = columns.iter().map(|it| it.id).collect();
         let allowed = self.info.env.rights.check_columns(table.id, INSERT, &ids);
@@ -274,8 +269,13 @@ impl Session {
         self.record_accesses(&snapshot, [(table.id, INSERT), (table.id, 0)].into_iter());
         let names: Vec<String> =
             columns.iter().map(|it| crdb_value::names::quote_ident(&it.name)).collect();
-        let insert =
-            format!("INSERT INTO {name} ({}) OVERRIDING SYSTEM VALUE VALUES  ", names.join(", "));
+        let insert = match names.is_empty() {
+            true => format!("INSERT INTO {name} "),
+            false => format!(
+                "INSERT INTO {name} ({}) OVERRIDING SYSTEM VALUE VALUES  ",
+                names.join(", ")
+            ),
+        };
         let line_bytes = self.info.node.limits.copy_line_bytes;
         let types = columns.iter().map(|it| (it.name.clone(), it.spec.ty)).collect();
         let typmods = columns.iter().map(|it| it.spec.typmod).collect();
@@ -285,6 +285,7 @@ impl Session {
             columns,
             insert,
             values: Vec::new(),
+            pending: 0,
             bytes: 0,
             prepared: None,
             count: 0,
@@ -332,6 +333,7 @@ impl Session {
                 return Ok(());
             }
             let row = copy.values.get(before..).unwrap_or_default();
+            copy.pending += 1;
             copy.bytes += row.iter().map(Datum::memory).sum::<usize>();
             if copy.is_full(&limits) {
                 self.write_rows(copy, cancel).await?;
@@ -340,7 +342,7 @@ impl Session {
     }
 
     async fn write_rows(&mut self, copy: &mut CopyIn, cancel: &CancelFlag) -> Result<()> {
-        let rows = copy.pending();
+        let rows = copy.pending;
         if rows == 0 {
             return Ok(());
         }
@@ -372,7 +374,7 @@ impl Session {
             return Err(retry_error("the table of the COPY has changed"));
         }
         copy.values.clear();
-        copy.bytes = 0;
+        (copy.pending, copy.bytes) = (0, 0);
         copy.count += u64::try_from(rows).unwrap_or(0);
         Ok(())
     }
@@ -410,6 +412,10 @@ impl Session {
 
 /// Builds an INSERT of `rows` rows whose values are all parameters.
 fn build_insert(head: &str, rows: usize, width: usize) -> Result<Parsed> {
+    if width == 0 {
+        // A row of VALUES cannot be empty.
+        return parse_one(&format!("{head}SELECT FROM pg_catalog.generate_series(1, {rows})"));
+    }
     let mut text = String::with_capacity(head.len() + rows * width * 8);
     text.push_str(head);
     for row in 0..rows {

@@ -102,3 +102,19 @@ fn an_end_marker_inside_a_line_is_refused_in_postgresql15() {
         }
     });
 }
+
+#[test]
+fn empty_lines_are_the_rows_of_a_table_without_columns() {
+    let cluster = Cluster::new(1).upgraded();
+    let mut session = cluster.session(0);
+    block_on(async {
+        for sql in ["SET dialect = postgresql15", "CREATE TABLE t ()", "BEGIN"] {
+            rows(&mut session, sql).await;
+        }
+        copy(&mut session, "COPY t FROM STDIN", &"\n".repeat(2500)).await.unwrap();
+        copy(&mut session, "COPY t FROM STDIN CSV HEADER", "\n\n").await.unwrap();
+        assert_eq!(rows(&mut session, "SELECT count(*) FROM t").await, ["2501"]);
+        let refused = copy(&mut session, "COPY t FROM STDIN", "x\n").await;
+        assert_eq!(refused.unwrap_err().code, SqlState("22P04"));
+    });
+}

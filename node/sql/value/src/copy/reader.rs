@@ -164,6 +164,7 @@ impl Reader {
                 continue;
             }
             let fields = match format.csv {
+                _ if columns.is_empty() && record.text.is_empty() => Ok(Vec::new()),
                 None => text::fields(record.text, format),
                 Some(quoting) => csv::fields(record.text, format, quoting),
             };
