@@ -49,8 +49,11 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "partitioned_tables",
     "postgres_edges",
     "postgres_expressions",
+    "postgres_keys",
     "postgres_order",
+    "postgres_rows",
     "postgres_types",
+    "postgres_variables",
     "privilege_escapes",
     "privileges",
     "pushdown",
@@ -133,7 +136,7 @@ macro_rules! scripts {
 }
 
 scripts! {
-    column_modifiers function_edges postgres_edges
+    column_modifiers function_edges postgres_edges postgres_keys postgres_rows postgres_variables
     alter_columns alter_forms alter_keys alter_types generated_columns
     advisory_locks bulk_changes casts catalog catalog_elements checks clients cluster_settings
     conflicts correlation ddl dialect errors evaluation foreign_keys functions grouping
