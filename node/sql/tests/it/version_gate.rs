@@ -1,9 +1,13 @@
 //! Tests that no definition is stored that a node of the earlier release cannot analyze.
 
-use crdb_settings::Version;
+use std::collections::BTreeSet;
+
+use crdb_settings::{Dialect, Version};
+use crdb_sql::SqlType;
+use crdb_sql_expr::func::procs;
 
 use crate::access::{code, must};
-use crate::harness::Cluster;
+use crate::harness::{Cluster, block_on, run};
 
 const TABLE: &str = "CREATE TABLE t (k int PRIMARY KEY, f float8, j jsonb, at timestamptz)";
 
@@ -11,6 +15,7 @@ const TABLE: &str = "CREATE TABLE t (k int PRIMARY KEY, f float8, j jsonb, at ti
 const QUERIES: &[&str] = &[
     "SELECT float8(k) FROM t",
     "SELECT round(f, 1) FROM t",
+    "SELECT encode(b'a', 'base64')",
     "SELECT j['a'] FROM t",
     "SELECT row_security_active('t')",
     "SELECT at AT TIME ZONE 'jst' FROM t",
@@ -69,11 +74,50 @@ fn new_syntax_is_stored_only_after_the_finalization() {
         "CREATE VIEW old AS SELECT round(1.25, 1), 'PST', * FROM crdb_internal.jobs",
     );
     must(&mut session, "CREATE VIEW same AS SELECT user, (k, j) IS DISTINCT FROM (k, j) FROM t");
+    must(&mut session, "CREATE VIEW keys AS SELECT json_object_keys(j) FROM t, json_each(j)");
     assert_eq!(code(&mut session, "SELECT notices FROM old"), "42703");
     cluster.set_version(Version::V0_2);
     for sql in &gated {
         must(&mut session, sql);
     }
+}
+
+#[test]
+fn no_function_that_the_release_lacks_is_stored_before_the_finalization() {
+    let released = include_str!("../../../../compat/interfaces/0.1-10/sql.txt");
+    let released = Vec::from_iter(released.lines().filter_map(|it| it.strip_prefix("function ")));
+    let cluster = Cluster::new(1);
+    cluster.set_version(Version::SCALE);
+    let mut session = cluster.session(0);
+    let argument = |oid: &u32| match SqlType::from_oid(*oid) {
+        Some(ty) => format!("NULL::{}", ty.json_as_jsonb().format_name()),
+        None => "NULL".to_owned(),
+    };
+    let procs = [Dialect::CockroachDb, Dialect::PostgreSql15].into_iter().flat_map(procs::all);
+    // The release's list has no set-returning functions.
+    let calls =
+        procs.filter(|it| !it.returns_set && !released.contains(&it.name.as_str())).map(|it| {
+            format!("{}({})", it.name, Vec::from_iter(it.args.iter().map(argument)).join(", "))
+        });
+    let calls = BTreeSet::from_iter(calls);
+    assert!(calls.contains("json_typeof(NULL::jsonb)"));
+    let is_stored = |(call, n): &(&String, u32)| {
+        block_on(run(&mut session, &format!("CREATE VIEW v{n} AS SELECT {call}"))).is_ok()
+    };
+    assert_eq!(Vec::from_iter(calls.iter().zip(0..).filter(is_stored)), []);
+}
+
+#[test]
+fn the_finalization_keeps_the_type_of_a_stored_digest() {
+    let cluster = Cluster::new(1);
+    cluster.set_version(Version::SCALE);
+    let mut session = cluster.session(0);
+    must(&mut session, "SET dialect = postgresql");
+    must(&mut session, "CREATE TABLE t (k int, h varchar(64) DEFAULT sha256('a'))");
+    must(&mut session, "CREATE VIEW v AS SELECT k FROM t WHERE h = sha256('a')");
+    cluster.set_version(Version::V0_2);
+    must(&mut session, "INSERT INTO t (k) VALUES (1)");
+    assert_eq!(must(&mut session, "TABLE v"), ["1"]);
 }
 
 #[test]

@@ -184,7 +184,11 @@ impl Analyzer<'_> {
 
     /// Describes a call whose arguments are given by position.
     pub(super) fn plain_call<'c>(&self, name: &'c str, types: &'c [SqlType]) -> Call<'c> {
-        let (dialect, keeps_released_results) = (self.dialect, self.keeps_released_results);
+        // Its correction has another type, which would break the stored texts that call it.
+        let is_pinned = name == "sha256"
+            && (self.is_new_definition || self.home.is_some() || !self.views.open.is_empty());
+        let (dialect, keeps_released_results) =
+            (self.dialect, self.keeps_released_results || is_pinned);
         Call { name, types, names: &[], is_variadic: false, dialect, keeps_released_results }
     }
 

@@ -14,8 +14,26 @@ use super::Analyzer;
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Scope, ScopeColumn};
 
-/// The functions that 0.2 adds.
-const FUNCTIONS: &[&str] = &["pg_cancel_backend", "pg_terminate_backend", "row_security_active"];
+/// The functions that 0.2 adds to all dialects. The others have [`Origin::Added`].
+///
+/// [`Origin::Added`]: crdb_sql_expr::func::Origin::Added
+const FUNCTIONS: &[&str] = &[
+    "default_to_database_primary_region",
+    "gateway_region",
+    "pg_cancel_backend",
+    "pg_get_ruledef",
+    "pg_terminate_backend",
+    "row_security_active",
+];
+/// The functions of `json` that 0.1-10 has.
+const RELEASED_JSON: &[&str] = &[
+    "json_array_elements",
+    "json_array_elements_text",
+    "json_build_object",
+    "json_each",
+    "json_each_text",
+    "json_object_keys",
+];
 /// The virtual tables that 0.2 adds.
 const VIRTUAL_TABLES: &[&str] =
     &["audit_settings", "column_privileges", "external_connection_grants"];
@@ -150,6 +168,13 @@ impl Analyzer<'_> {
             ("timezone", [zone, _]) if literal(zone).is_some_and(is_zone_abbreviation) => {
                 self.gate("the abbreviation of a time zone")
             }
+            ("encode" | "decode", [_, format])
+                if literal(format).is_some_and(|it| it.eq_ignore_ascii_case("base64")) =>
+            {
+                self.gate("base64")
+            }
+            // Such a name may stand for a released function of `jsonb`.
+            _ if name.starts_with("json_") && !RELEASED_JSON.contains(&name) => self.gate(name),
             _ if FUNCTIONS.contains(&name) => self.gate(name),
             _ => Ok(()),
         }
