@@ -118,9 +118,15 @@ impl SchemaChanger {
     /// Returns the context of a pass. Defaults are computed as the statement's user would.
     fn job_info(&self, catalog: Arc<CatalogData>, table: &TableDesc) -> SessionInfo {
         let mut info = SessionInfo::of_job(&self.node, catalog);
-        let work = table.elements.alteration.as_ref().filter(|_| is_filling(table));
+        let work = table.elements.alteration.as_ref();
         if let Some(settings) = work.and_then(|it| it.settings.as_ref()) {
-            info.env = statement_env(info.analysis(), settings);
+            let env = statement_env(info.analysis(), settings);
+            if is_filling(table) {
+                info.env = env;
+            } else {
+                // A check may compare a converted value with a local time.
+                info.env.format.zone = env.format.zone;
+            }
         }
         info
     }

@@ -18,6 +18,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "alter_columns",
     "alter_forms",
     "alter_keys",
+    "alter_type_expressions",
     "alter_types",
     "catalog_elements",
     "catalogs_15",
@@ -137,7 +138,7 @@ macro_rules! scripts {
 
 scripts! {
     column_modifiers function_edges postgres_edges postgres_keys postgres_rows postgres_variables
-    alter_columns alter_forms alter_keys alter_types generated_columns
+    alter_columns alter_forms alter_keys alter_type_expressions alter_types generated_columns
     advisory_locks bulk_changes casts catalog catalog_elements checks clients cluster_settings
     conflicts correlation ddl dialect errors evaluation foreign_keys functions grouping
     index_placement index_plans indexes joined_changes joins jsonb lateral multi_region numerics

@@ -20,7 +20,7 @@ use super::expr::comparison;
 use super::operands::Operands;
 use super::raw::{Raw, Typed, boolean};
 
-fn unary_name(op: UnaryOp) -> &'static str {
+pub(super) fn unary_name(op: UnaryOp) -> &'static str {
     match op {
         UnaryOp::Not => "NOT",
         UnaryOp::Minus => "-",

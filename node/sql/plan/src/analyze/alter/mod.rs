@@ -1,8 +1,10 @@
 //! Analysis of ALTER TABLE, which yields the table's next descriptor and the work to get there.
 
 mod actions;
+mod casts;
 mod columns;
 mod draft;
+mod expressions;
 mod keys;
 mod types;
 

@@ -13,7 +13,7 @@ use crdb_sql_catalog::{ColumnDesc, TableDesc};
 use crdb_sqlfront::ast;
 use crdb_value::cast::{CastContext, cast_context, depends_on_semantics};
 use crdb_value::names::quote_ident;
-use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec, interval};
+use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec, interval};
 
 use super::draft::{Drafter, no_column_error};
 use crate::analyze::apply_options;
@@ -56,6 +56,21 @@ fn widened(e: &Raw, at: usize, spec: TypeSpec) -> Option<TypeSpec> {
         Raw::Cast { expr, to, .. } => widens(widened(expr, at, spec)?, *to).then_some(*to),
         _ => None,
     }
+}
+
+/// Whether a literal has the same value in a string type `new` as after a cast from the type `old`.
+pub(super) fn reads_alike(literal: &ast::Expr, old: SqlType, new: SqlType) -> bool {
+    let is_kept = match (literal, old) {
+        (ast::Expr::Literal(ast::Literal::String(text), _), SqlType::Bpchar) => {
+            !text.ends_with(' ')
+        }
+        (ast::Expr::Literal(ast::Literal::String(text), _), SqlType::Name | SqlType::QChar) => {
+            let value = Datum::decode_text(old, text, &FormatSettings::default());
+            value.is_ok_and(|it| it.as_str() == Some(text.as_str()))
+        }
+        _ => old.is_string(),
+    };
+    is_kept && new.is_string()
 }
 
 fn not_castable_error(what: &str, to: TypeSpec) -> SqlError {
@@ -207,7 +222,7 @@ impl Drafter<'_> {
         let mut e = inner.clone();
         // Only an interval is read by its modifier. Any other value is fitted when it is assigned.
         let is_refitted = from == SqlType::Interval && old.spec != column.spec;
-        if found != from && (is_refitted || from != new && !(from.is_string() && new.is_string())) {
+        if found != from && (is_refitted || from != new && !reads_alike(inner, from, new)) {
             let schema = self.catalog.type_desc(from).map(|it| self.catalog.schema_name(it.schema));
             let schema = schema.map(|it| quote_ident(it) + ".").unwrap_or_default();
             let name = if is_refitted { old.spec.format_name() } else { cast_name(from) };
@@ -266,6 +281,7 @@ impl Drafter<'_> {
             changed.push(new);
         }
         if !changed.is_empty() {
+            self.keep_meanings()?;
             self.retype_elements(&changed)?;
             self.check_foreign_keys()?;
         }
@@ -369,7 +385,7 @@ impl Drafter<'_> {
         make_key(&mut self.draft.target.columns, &key)?;
         let (target, mut analyzer) = (Arc::new(self.draft.target.clone()), self.analyzer());
         let mut elements = target.elements.clone();
-        for column in changed {
+        for column in changed.iter().filter_map(|it| target.column_with_id(it.id)) {
             if let Some(sql) = &column.generated {
                 analyzer.generation_expression(&target, column, &parse_stored(sql)?, true)?;
             }
