@@ -191,3 +191,11 @@ CREATE UNIQUE INDEX other ON twins (up)
 ALTER TABLE twins ADD UNIQUE USING INDEX other
 
 SELECT conname, contype FROM pg_constraint WHERE conrelid = 'twins'::regclass ORDER BY 1
+
+SET dialect = postgresql15;
+
+CREATE TABLE repeated (k int);
+
+ALTER TABLE repeated ADD CONSTRAINT twice UNIQUE (k, k);
+
+CREATE UNIQUE INDEX ON repeated (k, k);

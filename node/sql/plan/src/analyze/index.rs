@@ -367,6 +367,21 @@ fn boolean_tests(key: &[Expr], predicate: &[Expr]) -> Vec<(Expr, Vec<Expr>)> {
     tests.map(|it| (it.clone(), simplified([it]))).collect()
 }
 
+/// Fails if a UNIQUE constraint lists a column twice, which an index may.
+fn check_distinct_columns(def: &ast::IndexDef) -> Result<()> {
+    let mut seen = Vec::new();
+    for part in def.columns.iter().filter(|_| def.kind == ast::IndexKind::UniqueConstraint) {
+        let ast::Expr::Column(column) = &part.expr else { continue };
+        let name = column.column().as_str();
+        if seen.contains(&name) {
+            let message = format!("column \"{name}\" appears twice in unique constraint");
+            return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message).with_position(def.pos.0));
+        }
+        seen.push(name);
+    }
+    Ok(())
+}
+
 pub(super) fn check_key_type(ty: SqlType) -> Result<()> {
     if is_key_type(ty) {
         return Ok(());
@@ -458,6 +473,10 @@ pub fn add_index(
         .iter()
         .map(|part| analyzer.index_key_part(&shared, part))
         .collect::<Result<_>>()?;
+    // One without a position is a copy, whose original another dialect may have accepted.
+    if info.env.dialect.rules().has_postgres_overloads && def.pos != ast::Pos::UNKNOWN {
+        check_distinct_columns(&def)?;
+    }
     let mut stored = Vec::new();
     for name in &def.stored {
         let id = column_id(table, name, "")?;
