@@ -400,6 +400,22 @@ DROP TABLE r CASCADE
 
 SELECT to_regclass('r1'), to_regclass('r3')
 
+-- A CHECK needs the ownership of the partitions too.
+
+CREATE TABLE lent (a INT) PARTITION BY LIST (a)
+
+CREATE TABLE lent1 PARTITION OF lent DEFAULT
+
+ALTER TABLE lent OWNER TO part_clerk
+
+SET ROLE part_clerk
+
+ALTER TABLE lent ADD CHECK (a > 0)
+
+RESET ROLE
+
+DROP TABLE lent
+
 DROP ROLE part_clerk
 
 -- These have results of their own.

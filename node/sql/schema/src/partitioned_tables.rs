@@ -102,6 +102,11 @@ fn passed_on(
     Ok(is_passed.then(|| action.clone()))
 }
 
+fn adds_check(action: &Action) -> bool {
+    matches!(action, Action::AddConstraint { constraint, .. }
+        if matches!(**constraint, ast::TableConstraint::Check { .. }))
+}
+
 /// Fails unless a partition has every NOT NULL constraint of its table.
 fn check_not_null(parent: &TableDesc, partition: &TableDesc) -> Result<()> {
     let required = parent.columns.iter().filter(|it| it.is_inheritable() && !it.nullable);
@@ -364,6 +369,10 @@ impl SchemaChanger {
             let current = info.pin_catalog().await?.data();
             let Some(partition) = current.table_by_id(id) else { continue };
             let name = TableName::of(partition);
+            // As in PostgreSQL, only indexes and keys reach the partitions of other owners.
+            if !change.only && change.actions.iter().any(adds_check) {
+                owned_table(&current, &info.env.rights_at(&current), &name)?;
+            }
             Box::pin(self.drop_disinherited(&statement, partition, &kept, change.cascades)).await?;
             let actions = change.actions.iter().filter(|_| !change.only);
             let actions = actions.filter_map(|it| passed_on((old, new), partition, it).transpose());
