@@ -151,9 +151,8 @@ impl CastWriter<'_> {
                 self.operator("~~", vec![&mut **expr, &mut **pattern])?;
                 escape.iter_mut().try_for_each(|it| self.write(it))
             }
-            Expr::AtTimeZone { expr, zone, .. } => {
-                self.function("timezone", (&[], false), vec![&mut **zone, &mut **expr])
-            }
+            // PostgreSQL prints no casts of the operands of this syntax.
+            Expr::AtTimeZone { expr, zone, .. } => self.write(expr).and_then(|()| self.write(zone)),
             Expr::Subscript { expr, subscript, .. } => {
                 match &mut **subscript {
                     ast::Subscript::Index(index) => self.write(index)?,
@@ -194,7 +193,7 @@ impl CastWriter<'_> {
 
     /// Like [`Self::convert`], for a parameter. One that takes any type keeps a domain.
     fn pass(&self, e: &mut Expr, param: Option<&Arg>, to: SqlType) -> Result<()> {
-        match matches!(param, Some(Arg::T(_))) || self.ty(e)? != to {
+        match matches!(param, Some(Arg::T(_) | Arg::Integer)) || self.ty(e)? != to {
             true => self.convert(e, to),
             false => self.write(e),
         }
