@@ -9,7 +9,7 @@ use crdb_sql_plan::physical::{
     ApplyItem, ApplyKind, BlockingFn, Conflict, InsertOrder, InsertPlan, Plan, RegionSource,
     TableRules,
 };
-use crdb_value::{Datum, Result, Row};
+use crdb_value::{Result, Row};
 use futures::FutureExt as _;
 
 use super::cascade::relieve_queue;
@@ -18,10 +18,9 @@ use super::ordered_rows::OrderedRows;
 use super::policy::{CheckedRow, check_policies};
 use super::regions::{infer_regions, lock_unique_keys};
 use super::routed_insert::insert_routed;
-use super::rows::{WriteOutcome, complete_row, evaluate_returning};
+use super::rows::{WriteOutcome, complete_row, evaluate_returning, with_defaults};
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
-use crate::apply::default_value;
 use crate::build::build;
 
 /// Runs an INSERT or UPSERT.
@@ -161,36 +160,6 @@ async fn insert_ordered(
         }
     }
     Ok(outcome)
-}
-
-/// Builds table rows from the rows of the source query and the defaults.
-pub(super) async fn with_defaults(
-    ctx: &mut ExecCtx<'_>,
-    plan: &InsertPlan,
-    input: Vec<Row>,
-) -> Result<Vec<Row>> {
-    let (table, mut filled) = (&plan.table, Vec::with_capacity(input.len()));
-    let in_place = plan.sources.iter().enumerate().all(|(at, from)| *from == Some(at));
-    let calls = plan.defaults.iter().flatten().flat_map(|default| &default.calls);
-    ctx.reserve_values(calls.filter_map(ApplyItem::drawn_sequence).collect(), input.len()).await?;
-    for mut source in input {
-        ctx.yield_budget.spend().await?;
-        let row = if in_place {
-            source
-        } else {
-            let mut row = Vec::with_capacity(table.columns.len());
-            for (from, default) in plan.sources.iter().zip(&plan.defaults) {
-                row.push(match (from, default) {
-                    (Some(at), _) => source.get_mut(*at).map(std::mem::take).unwrap_or_default(),
-                    (None, Some(default)) => default_value(ctx, default, build).await?,
-                    (None, None) => Datum::Null,
-                });
-            }
-            row
-        };
-        filled.push(row);
-    }
-    Ok(filled)
 }
 
 /// Completes and checks rows that have their defaults, and returns them with their keys.

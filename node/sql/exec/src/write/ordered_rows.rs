@@ -3,7 +3,7 @@
 use crdb_sql_plan::physical::{InsertOrder, InsertPlan};
 use crdb_value::{Result, Row};
 
-use super::insert::with_defaults;
+use super::rows::with_defaults;
 use crate::ExecCtx;
 use crate::build::build;
 use crate::op::Op;

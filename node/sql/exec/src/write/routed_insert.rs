@@ -8,10 +8,10 @@ use crdb_value::{Result, Row, SqlError};
 
 use super::cascade::relieve_queue;
 use super::conflict::WrittenKeys;
-use super::insert::{insert_rows, with_defaults};
+use super::insert::insert_rows;
 use super::ordered_rows::OrderedRows;
 use super::routing::{partition_at, record_writes, route};
-use super::rows::WriteOutcome;
+use super::rows::{WriteOutcome, with_defaults};
 use crate::ExecCtx;
 use crate::build::build;
 

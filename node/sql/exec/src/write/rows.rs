@@ -11,14 +11,14 @@ use crdb_sql_catalog::encoding::{
 };
 use crdb_sql_expr::{Expr, eval_all};
 use crdb_sql_plan::physical::{
-    AlterationRules, ApplyItem, ReturningCalls, RowConversion, TableRules,
+    AlterationRules, ApplyItem, InsertPlan, ReturningCalls, RowConversion, TableRules,
 };
 use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState, SqlTimestamp};
 
 use super::computed::compute_columns;
 use super::unique::unique_violation;
 use crate::ExecCtx;
-use crate::apply::apply;
+use crate::apply::{apply, default_value};
 use crate::build::build;
 use crate::txn::NewKeys;
 
@@ -252,4 +252,34 @@ pub(super) async fn evaluate_returning(
         out.push(row);
     }
     Ok(out)
+}
+
+/// Builds table rows from the rows of the source query and the defaults.
+pub(super) async fn with_defaults(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    input: Vec<Row>,
+) -> Result<Vec<Row>> {
+    let (table, mut filled) = (&plan.table, Vec::with_capacity(input.len()));
+    let in_place = plan.sources.iter().enumerate().all(|(at, from)| *from == Some(at));
+    let calls = plan.defaults.iter().flatten().flat_map(|default| &default.calls);
+    ctx.reserve_values(calls.filter_map(ApplyItem::drawn_sequence).collect(), input.len()).await?;
+    for mut source in input {
+        ctx.yield_budget.spend().await?;
+        let row = if in_place {
+            source
+        } else {
+            let mut row = Vec::with_capacity(table.columns.len());
+            for (from, default) in plan.sources.iter().zip(&plan.defaults) {
+                row.push(match (from, default) {
+                    (Some(at), _) => source.get_mut(*at).map(std::mem::take).unwrap_or_default(),
+                    (None, Some(default)) => default_value(ctx, default, build).await?,
+                    (None, None) => Datum::Null,
+                });
+            }
+            row
+        };
+        filled.push(row);
+    }
+    Ok(filled)
 }

@@ -13,17 +13,10 @@ use crdb_value::{Datum, Result, SqlError};
 use super::Analyzer;
 use super::effects::defer_subqueries;
 use super::raw::Raw;
+use super::recorded_calls::SeparateCalls;
 use super::sequence_calls::Calls;
 use crate::logical::{Node, Subplan};
 use crate::physical::InsertOrder;
-
-/// A part of a statement that runs apart from the rest, as a range of its calls.
-pub(super) enum SeparateCalls {
-    /// A RETURNING list with subqueries that run before the statement.
-    Returning(Range<usize>),
-    /// A write in WITH.
-    Write(Range<usize>),
-}
 
 /// The rows of an INSERT.
 pub(super) enum InsertRows<'s> {

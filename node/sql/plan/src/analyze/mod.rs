@@ -57,6 +57,7 @@ mod partitioned_table;
 mod planning;
 mod query;
 mod raw;
+mod recorded_calls;
 mod recursion;
 mod restrictions;
 mod returning;
@@ -181,8 +182,8 @@ pub(crate) struct Analyzer<'a> {
     /// The number of calls with side effects that were analyzed.
     effects: usize,
     /// The calls of blocking functions that were analyzed, and the parts of them that run apart.
-    calls: Vec<sequence_calls::Call>,
-    separate_calls: Vec<call_order::SeparateCalls>,
+    calls: Vec<recorded_calls::Call>,
+    separate_calls: Vec<recorded_calls::SeparateCalls>,
     slots: Vec<Slot>,
     /// The number of slots that earlier parts of the statement have taken from `slots`.
     taken_slots: usize,

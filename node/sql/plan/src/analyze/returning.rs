@@ -5,9 +5,9 @@ use crdb_sqlfront::ast;
 use crdb_value::Result;
 
 use super::Analyzer;
-use super::call_order::SeparateCalls;
 use super::effects::defer_subqueries;
 use super::raw::{Raw, lower, needs_apply, read_columns};
+use super::recorded_calls::SeparateCalls;
 use super::scope::Scope;
 use super::sequence_calls::Calls;
 use crate::logical::ColumnId;

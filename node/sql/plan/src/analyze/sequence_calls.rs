@@ -8,11 +8,9 @@ use crdb_value::stack::maybe_grow;
 
 use super::Analyzer;
 use super::raw::Raw;
+use super::recorded_calls::Call;
 use crate::logical::{Item, ItemKind, Node, Op, Slot, Source};
 use crate::physical::BlockingFn;
-
-/// A call of a blocking function, with the OID of its sequence if that is a constant.
-pub(super) type Call = (BlockingFn, Option<u32>);
 
 pub(super) fn call_of<X>(function: BlockingFn, args: &[Expr<X>]) -> Call {
     let oid = if let [Expr::Const(Datum::Oid(oid)), ..] = args { Some(*oid) } else { None };

@@ -10,8 +10,8 @@ use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::call_order::SeparateCalls;
 use super::query::resolve_unknown_types;
+use super::recorded_calls::SeparateCalls;
 use super::recursion::{check_recursive_term, definition_order};
 use super::scope::{Clause, Cte, Relation};
 use super::types::{check_ordered, common_type};
