@@ -243,12 +243,9 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             vec![vec![text(database.value.as_str()), text(statement)]]
         }
         ast::Show::All => {
-            let names = info.env.vars.all().map(|(name, _)| name);
-            names
-                .map(|name| {
-                    Ok(vec![text(name), text(info.env.vars.shown(name, info.env.variable(name)?))])
-                })
-                .collect::<Result<_>>()?
+            let shown = |name| Ok(info.env.vars.shown(name, info.env.variable(name)?));
+            let row = |(name, _)| shown(name).map(|value| vec![text(name), text(value)]);
+            info.env.vars.all().map(row).collect::<Result<_>>()?
         }
         ast::Show::Variable { name, pos } => {
             let value = info.env.variable(column_of(name)).map_err(|e| e.with_position(pos.0))?;
