@@ -78,3 +78,30 @@ ALTER TABLE released ALTER t TYPE timestamptz, ALTER a TYPE text;
 INSERT INTO released (t) VALUES ('2020-12-31 22:00');
 
 INSERT INTO released (t) VALUES ('2021-01-01 00:00');
+
+-- A check is validated under the settings of the statement.
+CREATE TABLE visits (t timestamptz, d date);
+
+INSERT INTO visits VALUES ('2020-01-01 22:00', '2020-01-01');
+
+ALTER TABLE visits ADD CHECK (t::date > d);
+
+ALTER TABLE visits ADD CHECK (t::date = d);
+
+ALTER TABLE visits ADD CONSTRAINT late CHECK (extract(hour FROM t) = 22) NOT VALID;
+
+ALTER TABLE visits VALIDATE CONSTRAINT late;
+
+SET datestyle = 'ISO, DMY';
+
+ALTER TABLE visits ADD COLUMN s text DEFAULT '02/01/2020';
+
+ALTER TABLE visits ADD CHECK (s::date = d + 1);
+
+BEGIN;
+
+ALTER TABLE visits ADD CHECK (t::date > d);
+
+ROLLBACK;
+
+SELECT conname, convalidated FROM pg_constraint WHERE conrelid = 'visits'::regclass AND contype = 'c' ORDER BY 1;

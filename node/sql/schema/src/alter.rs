@@ -7,8 +7,8 @@ use crdb_settings::Version;
 use crdb_sql_catalog::elements::{IndexState, Validity};
 use crdb_sql_catalog::{Access, DescState, TableDesc, TableName, undefined_index, undefined_table};
 use crdb_sql_plan::analyze::{
-    add_constraint, add_index, dependent_keys, not_valid_error, undefined_constraint,
-    validate_constraint,
+    add_constraint, add_index, awaits_mutable_check, dependent_keys, not_valid_error,
+    undefined_constraint, validate_constraint,
 };
 use crdb_sql_runtime::activity::CancelFlag;
 use crdb_sql_runtime::context::SessionInfo;
@@ -47,6 +47,28 @@ pub struct SchemaStatement<'a> {
 pub enum ElementName<'a> {
     Index(&'a str),
     Constraint(&'a str),
+}
+
+/// Whether an action validates a CHECK under the session's settings, which only an alteration
+/// stores for its job.
+fn needs_settings(
+    info: &SessionInfo,
+    edits: &TableEdits<'_>,
+    table: &TableDesc,
+    action: &Action,
+) -> Result<bool> {
+    let (info, catalog, mut new) = (info.analysis(), edits.snapshot, table.clone());
+    match action {
+        Action::AddConstraint { constraint, not_valid: false }
+            if matches!(**constraint, ast::TableConstraint::Check { .. }) =>
+        {
+            let states = (IndexState::Public, Validity::Adding);
+            add_constraint(info, catalog, &mut new, constraint, states)?;
+        }
+        Action::ValidateConstraint(name) => _ = validate_constraint(&mut new, &name.value)?,
+        _ => return Ok(false),
+    }
+    awaits_mutable_check(info, catalog, &new)
 }
 
 impl SchemaChanger {
@@ -200,6 +222,7 @@ impl SchemaChanger {
                     })?;
                 }
                 if let [action] = actions
+                    && !(is_current && needs_settings(statement.info, edits, table, action)?)
                     && self.alter_constraint(statement.info, edits, table, action)?
                 {
                     return Ok(());

@@ -124,8 +124,11 @@ impl SchemaChanger {
             if is_filling(table) {
                 info.env = env;
             } else {
-                // A check may compare a converted value with a local time.
-                info.env.format.zone = env.format.zone;
+                // A check may read a local time, or the text of a value.
+                let (own, stored) = (&mut info.env.format, env.format);
+                (own.zone, own.date_order) = (stored.zone, stored.date_order);
+                (own.iso_intervals, own.escape_bytes) = (stored.iso_intervals, stored.escape_bytes);
+                own.extra_float_digits = stored.extra_float_digits;
             }
         }
         info

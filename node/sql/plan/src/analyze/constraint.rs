@@ -14,7 +14,8 @@ use super::Analyzer;
 use super::context::AnalysisContext;
 use super::dialect::with_mark;
 use super::enums::with_qualified_types;
-use super::index::add_index;
+use super::index::{add_index, parse_stored};
+use super::mutability::is_mutable;
 use super::names::{column_id, display_name, generated_name, object_name};
 use super::raw::{Unplanned, lower};
 use super::scope::stored_scope;
@@ -39,6 +40,23 @@ impl Analyzer<'_> {
         }
         lower(condition)
     }
+}
+
+/// Whether the rows of `table` await the validation of a CHECK that may depend on settings.
+pub fn awaits_mutable_check(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    table: &TableDesc,
+) -> Result<bool> {
+    for check in table.elements.checks.iter().filter(|it| it.validity().is_pending()) {
+        let (shared, e) = (Arc::new(table.clone()), parse_stored(&check.expression)?);
+        let condition =
+            Analyzer::new(info, catalog, Vec::new()).check_condition(&shared, &e, false)?;
+        if is_mutable(table, &condition) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Adds a constraint or an index to a descriptor, without its OID. An index starts in `state`, and

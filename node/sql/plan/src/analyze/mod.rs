@@ -95,7 +95,7 @@ pub use alter::{
 };
 pub use column::next_value_call;
 pub use comment::{Commented, TypePart, commented};
-pub use constraint::{add_constraint, check_referenced, dependent_keys};
+pub use constraint::{add_constraint, awaits_mutable_check, check_referenced, dependent_keys};
 pub use context::{AnalysisContext, ListStores, Params, SystemSchema};
 pub use conversion::statement_env;
 use crdb_settings::Dialect;

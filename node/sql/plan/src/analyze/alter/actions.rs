@@ -148,11 +148,11 @@ impl Drafter<'_> {
         }
     }
 
-    /// Stores the session's settings if rows are computed under them.
+    /// Stores the session's settings if rows are computed or validated under them.
     fn finish_settings(&mut self) -> Result<()> {
         let analyzer = self.analyzer();
         let TableDraft { target, interim_columns, work, .. } = &mut self.draft;
-        if work.conversions.is_empty() && work.filled_columns.is_empty() {
+        if work.conversions.is_empty() && work.filled_columns.is_empty() && !work.validates {
             return Ok(());
         }
         work.settings = Some(conversion_settings(self.info.env)?);
