@@ -105,3 +105,13 @@ ALTER TABLE visits ADD CHECK (t::date > d);
 ROLLBACK;
 
 SELECT conname, convalidated FROM pg_constraint WHERE conrelid = 'visits'::regclass AND contype = 'c' ORDER BY 1;
+
+CREATE TABLE trips (k int, t timestamptz) PARTITION BY LIST (k);
+
+CREATE TABLE other_trips PARTITION OF trips DEFAULT;
+
+INSERT INTO trips VALUES (1, '2020-01-01 22:00');
+
+ALTER TABLE trips ADD CHECK (extract(hour FROM t) = 3);
+
+ALTER TABLE trips ADD CHECK (extract(hour FROM t) = 22);

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use crdb_sql_catalog::role::{Power, RoleId};
 use crdb_sql_catalog::{CatalogData, Descriptor, Draft, LockMode, SchemaLock};
-use crdb_value::{Result, SqlError, SqlState};
+use crdb_value::{FormatSettings, Result, SqlError, SqlState};
 use parking_lot::Mutex;
 
 use crate::activity::CancelFlag;
@@ -50,6 +50,7 @@ pub struct SchemaTxn {
 pub struct Loan {
     pub kv: crdb_kv::Txn,
     pub wait: LockWaitPolicy,
+    pub format: FormatSettings,
 }
 
 /// The limits of a statement's wait for a table lock.

@@ -31,7 +31,7 @@ use crdb_sql_runtime::jobs::ClaimedJob;
 use crdb_sql_runtime::kv::{Batch, retry_error, sql};
 use crdb_sql_runtime::planted::PlantedSqlBug;
 use crdb_sql_runtime::schema_txn::Loan;
-use crdb_value::{Result, Row, SqlState};
+use crdb_value::{FormatSettings, Result, Row, SqlState};
 
 use super::SchemaChanger;
 use super::rekey::check_fits_key;
@@ -114,6 +114,13 @@ fn is_filling(table: &TableDesc) -> bool {
     table.elements.alteration.as_ref().is_some_and(|it| it.stage() == Stage::Fill)
 }
 
+/// Gives a pass the statement's settings, by which a check reads local times and prints values.
+fn adopt_settings(own: &mut FormatSettings, statement: &FormatSettings) {
+    (own.zone, own.date_order) = (statement.zone.clone(), statement.date_order);
+    (own.iso_intervals, own.escape_bytes) = (statement.iso_intervals, statement.escape_bytes);
+    own.extra_float_digits = statement.extra_float_digits;
+}
+
 impl SchemaChanger {
     /// Returns the context of a pass. Defaults are computed as the statement's user would.
     fn job_info(&self, catalog: Arc<CatalogData>, table: &TableDesc) -> SessionInfo {
@@ -124,11 +131,7 @@ impl SchemaChanger {
             if is_filling(table) {
                 info.env = env;
             } else {
-                // A check may read a local time, or the text of a value.
-                let (own, stored) = (&mut info.env.format, env.format);
-                (own.zone, own.date_order) = (stored.zone, stored.date_order);
-                (own.iso_intervals, own.escape_bytes) = (stored.iso_intervals, stored.escape_bytes);
-                own.extra_float_digits = stored.extra_float_digits;
+                adopt_settings(&mut info.env.format, &env.format);
             }
         }
         info
@@ -157,11 +160,13 @@ impl SchemaChanger {
     /// Like [`Self::process_rows`], in a session's transaction that has locked the table.
     pub(super) async fn process_rows_in(
         &self,
-        Loan { kv, wait }: &mut Loan,
+        Loan { kv, wait, format }: &mut Loan,
         catalog: &Arc<CatalogData>,
         table: &Arc<TableDesc>,
     ) -> Result<()> {
-        let (info, write_flag) = (self.job_info(Arc::clone(catalog), table), WriteFlag::default());
+        let (mut info, write_flag) =
+            (self.job_info(Arc::clone(catalog), table), WriteFlag::default());
+        adopt_settings(&mut info.env.format, format);
         // Counting the entries needs a second transaction, so every unique key is looked up.
         for pass in passes_of(table).iter().filter(|pass| **pass != Pass::Overwrite) {
             let (mut rules, _) = job_rules(info.analysis(), catalog, table)?;

@@ -176,7 +176,7 @@ impl TxnChanger<'_> {
     /// Takes a lock, and waits for the transactions whose use of the object it excludes.
     pub(super) async fn acquire(
         &self,
-        Loan { kv, wait }: &mut Loan,
+        Loan { kv, wait, .. }: &mut Loan,
         mode: LockMode,
         object: u64,
         ids: u64,

@@ -183,7 +183,8 @@ impl Session {
             open.schema.get_or_insert_with(|| SchemaTxn::new(node, self.registration.id()));
         *self.info.effects.schema.lock() = Arc::downgrade(schema);
         let mut loan = schema.loan.lock().await;
-        *loan = Some(Loan { kv: open.kv.take().ok_or_else(no_transaction)?, wait });
+        let format = self.info.env.format.clone();
+        *loan = Some(Loan { kv: open.kv.take().ok_or_else(no_transaction)?, wait, format });
         Ok(Arc::clone(schema))
     }
 
