@@ -8,9 +8,11 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use crdb_keys::Key;
+use crdb_kv::LockMark;
 use crdb_sql_catalog::encoding::{RowDecoder, encode_row_key};
-use crdb_sql_plan::physical::{Conflict, IndexWriter, InsertPlan};
+use crdb_sql_plan::physical::{Conflict, IndexWriter, InsertPlan, LockWait};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 use futures::FutureExt as _;
 
@@ -18,7 +20,7 @@ use super::entries::{index_entry, lock_all, rival_keys};
 use super::policy::{CheckedRow, check_policies};
 use super::regions::all_exist;
 use super::rows::{assigned, complete_row, leaves_partition};
-use super::unique::{identity, lock_keys, lock_rows};
+use super::unique::{identity, lock_keys, lock_keys_with, lock_rows};
 use super::writer::{Changes, write_rows};
 use crate::ExecCtx;
 use crate::apply::apply;
@@ -104,6 +106,54 @@ pub(super) async fn conflicts_locally(
     all_exist(ctx, &plan.table, &keys).await
 }
 
+/// The key and the value of the row that an index entry points to, if the entry exists.
+type IndexedRow = Option<(Key, Option<Bytes>)>;
+
+/// Locks the entries `keys` of an index, and then their rows. Returns `None` if those exceed the
+/// budget. The locks from before `mark`, and those on the `kept` keys, are never released.
+///
+/// The holder of a row needs its entry to commit. With PostgreSQL's locks, the entries are
+/// therefore released for the time of a wait for their rows.
+async fn lock_indexed_rows(
+    ctx: &mut ExecCtx<'_>,
+    plan: &InsertPlan,
+    (keys, entries): (&[Key], &RowDecoder<'_>),
+    mark: LockMark,
+    kept: &[Key],
+) -> Result<Option<Vec<IndexedRow>>> {
+    let yields = ctx.info.env.dialect.rules().has_postgres_locks;
+    let wait = if yields { LockWait::Fail } else { LockWait::Block };
+    let (table, mut awaited) = (&plan.table, Vec::new());
+    loop {
+        let mut rows = Vec::with_capacity(keys.len());
+        for (key, value) in keys.iter().zip(lock_all(ctx, &plan.rules.target, keys).await?) {
+            let row = value.map(|value| entries.decode(key, &value)).transpose()?;
+            rows.push(row.map(|row| encode_row_key(table, &row)));
+        }
+        let row_keys = Vec::from_iter(rows.iter().flatten().cloned());
+        match lock_keys_with(ctx, table, &row_keys, wait).await {
+            Err(error) if yields && error.code == SqlState::LOCK_NOT_AVAILABLE => {}
+            values => {
+                let Some(mut values) = values?.map(Vec::into_iter) else { return Ok(None) };
+                awaited.retain(|key| !row_keys.contains(key) && !kept.contains(key));
+                ctx.txn.kv()?.unlock_discarded(&awaited, mark).await;
+                let with_value = |key: Key| (key, values.next().flatten());
+                let mut found = rows.iter().flatten().cloned().map(with_value);
+                return Ok(Some(
+                    rows.iter().map(|it| it.as_ref().and_then(|_| found.next())).collect(),
+                ));
+            }
+        }
+        let hits = keys.iter().zip(&rows).filter(|(_, row)| row.is_some());
+        let hits = Vec::from_iter(hits.map(|(key, _)| key.clone()));
+        ctx.txn.kv()?.unlock_discarded(&hits, mark).await;
+        if lock_keys(ctx, table, &row_keys).await?.is_none() {
+            return Ok(None);
+        }
+        awaited.extend(row_keys);
+    }
+}
+
 /// Locks the arbiter keys of `rows`, and returns the existing rows that have them. Returns `None`
 /// if those exceed the budget; the caller then retries with fewer.
 async fn lock_existing_rows(
@@ -138,27 +188,19 @@ async fn lock_existing_rows(
             parts.resize(keys.len(), entry.unique_part.unwrap_or_default());
         }
         let entries = RowDecoder::of_index(table, &index.layout, &wanted);
-        let (mut row_keys, mut hits) = (Vec::new(), Vec::new());
-        for ((key, part), value) in
-            keys.iter().zip(parts).zip(lock_all(ctx, &plan.rules.target, &keys).await?)
-        {
-            if let Some(value) = value {
-                row_keys.push(encode_row_key(table, &entries.decode(key, &value)?));
-                hits.push(part);
-                existing.push(key.clone());
-            }
-        }
-        let Some(values) = lock_keys(ctx, table, &row_keys).await? else { return Ok(None) };
-        for ((key, part), value) in row_keys.iter().zip(hits).zip(values) {
+        let locked = lock_indexed_rows(ctx, plan, (&keys, &entries), mark, &existing);
+        let Some(locked) = Box::pin(locked).await? else { return Ok(None) };
+        for ((entry, part), row) in keys.into_iter().zip(parts).zip(locked) {
+            let Some((key, value)) = row else { continue };
             let value = value.ok_or_else(|| {
                 SqlError::new(
                     SqlState::DATA_CORRUPTED,
                     format!("index \"{}\" has an entry without a row", writer.name()),
                 )
             })?;
-            found.insert((Some(at), part), Arc::new(decoder.decode(key, &value)?));
+            found.insert((Some(at), part), Arc::new(decoder.decode(&key, &value)?));
+            existing.extend([entry, key]);
         }
-        existing.extend(row_keys);
     }
     // PostgreSQL leaves these rows unlocked.
     if matches!(plan.conflict, Conflict::DoNothing) && shares_keys(ctx, table)? {

@@ -25,7 +25,7 @@ use crdb_keys::Key;
 use crdb_proto::kv::LockStrength;
 use crdb_sql_catalog::TableDesc;
 use crdb_sql_catalog::encoding::{encode_declared_key, format_declared_key};
-use crdb_sql_plan::physical::RowLock;
+use crdb_sql_plan::physical::{LockWait, RowLock};
 use crdb_sql_runtime::kv::Batch;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
@@ -131,6 +131,16 @@ pub(super) async fn lock_keys(
     table: &TableDesc,
     keys: &[Key],
 ) -> Result<Option<Vec<Option<Bytes>>>> {
+    lock_keys_with(ctx, table, keys, LockWait::Block).await
+}
+
+/// Like [`lock_keys`], with a wait policy.
+pub(super) async fn lock_keys_with(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    keys: &[Key],
+    wait: LockWait,
+) -> Result<Option<Vec<Option<Bytes>>>> {
     ctx.cancel.check()?;
     if keys.iter().all(|key| ctx.txn.locked_absent.contains(key)) {
         return Ok(Some(vec![None; keys.len()]));
@@ -140,7 +150,8 @@ pub(super) async fn lock_keys(
         batch.get_locked(key.clone(), LockStrength::LockExclusive, true);
     }
     let budget = LookupSizer::budget(ctx.limits);
-    let mut reply = match ctx.txn.look_up(batch, Some(RowLock::WRITE), table, budget).await? {
+    let lock = RowLock { wait, ..RowLock::WRITE };
+    let mut reply = match ctx.txn.look_up(batch, Some(lock), table, budget).await? {
         LookupResult::Found(reply) => reply,
         LookupResult::OverBudget(largest) => {
             ctx.lookups.record_row_size(largest);
