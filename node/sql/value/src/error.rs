@@ -126,6 +126,7 @@ states! {
     DATATYPE_MISMATCH = "42804", "An expression has the wrong type.";
     UNDEFINED_COLUMN = "42703", "No such column.";
     AMBIGUOUS_COLUMN = "42702", "A column name is ambiguous.";
+    AMBIGUOUS_ALIAS = "42P09", "A table name is ambiguous.";
     UNDEFINED_FUNCTION = "42883", "No such function or operator.";
     AMBIGUOUS_FUNCTION = "42725", "A function call is ambiguous.";
     UNDEFINED_TABLE = "42P01", "No such table.";

@@ -13,7 +13,7 @@ use super::Analyzer;
 use super::comparison::unequal_rows_error;
 use super::operands::Operands;
 use super::raw::{Raw, Typed};
-use super::scope::{Clause, Scope, qualifier_matches};
+use super::scope::{Clause, Scope, ScopeColumn, qualifier_matches};
 use super::wildcards::has_wildcard;
 use crate::physical::Derivation;
 
@@ -207,12 +207,11 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         table: &[ast::Ident],
     ) -> Result<Option<Typed>> {
-        let scopes =
-            std::iter::once(&*scope).chain(self.outer_queries.iter().rev().map(|it| &it.scope));
-        let mut columns = scopes.map(|it| {
-            it.columns.iter().filter(|it| qualifier_matches(it, table)).cloned().collect::<Vec<_>>()
-        });
-        let Some(columns) = columns.find(|columns| !columns.is_empty()) else { return Ok(None) };
+        self.check_one_table(scope, table)?;
+        let columns = Vec::from_iter(self.table_columns(scope, table).cloned());
+        if columns.is_empty() {
+            return Ok(None);
+        }
         self.bind(|it| {
             let shown = columns.iter().filter(|it| !it.hidden || it.merged);
             let names = shown.map(|it| it.name.clone()).collect();
@@ -251,5 +250,27 @@ impl Analyzer<'_> {
             };
         }
         Ok(Some(row))
+    }
+
+    /// Lists the columns of the innermost tables that have a name.
+    pub(super) fn table_columns<'s>(
+        &'s self,
+        scope: &'s Scope,
+        table: &'s [ast::Ident],
+    ) -> impl Iterator<Item = &'s ScopeColumn> {
+        let mut scopes =
+            std::iter::once(scope).chain(self.outer_queries.iter().rev().map(|it| &it.scope));
+        let found = scopes.find(|it| it.has_table(table));
+        found.into_iter().flat_map(|it| &it.columns).filter(|it| qualifier_matches(it, table))
+    }
+
+    /// Fails if the dialect follows PostgreSQL, and a name stands for tables of two schemas.
+    pub(super) fn check_one_table(&self, scope: &Scope, table: &[ast::Ident]) -> Result<()> {
+        let mut schemas = self.table_columns(scope, table).filter_map(|it| it.schema.as_ref());
+        let is_ambiguous = self.has_postgres_overloads()
+            && schemas.next().is_some_and(|first| schemas.any(|it| it != first));
+        let Some(name) = table.last().filter(|_| is_ambiguous) else { return Ok(()) };
+        let message = format!("table reference \"{}\" is ambiguous", name.value);
+        Err(SqlError::new(SqlState::AMBIGUOUS_ALIAS, message).with_position(name.pos.0))
     }
 }

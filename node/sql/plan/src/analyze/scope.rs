@@ -94,6 +94,11 @@ impl Scope {
         self.columns.iter().map(|it| it.id).collect()
     }
 
+    /// Whether one of its tables has the name `qualifier`.
+    pub(super) fn has_table(&self, qualifier: &[ast::Ident]) -> bool {
+        !qualifier.is_empty() && self.columns.iter().any(|it| qualifier_matches(it, qualifier))
+    }
+
     /// Returns the position and the description of a column, preferably as that of a table.
     pub(super) fn column(&self, id: ColumnId) -> Option<(usize, &ScopeColumn)> {
         self.columns.iter().enumerate().rfind(|(_, it)| it.id == id)

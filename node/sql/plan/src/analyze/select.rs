@@ -10,7 +10,7 @@ use super::output::SelectList;
 use super::output_name::{is_named_by_subquery, output_name};
 use super::query::output_position;
 use super::raw::{Raw, Typed, Unplanned, has_aggregate, has_effects, lower_all, needs_apply};
-use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn};
+use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn, qualifier_matches};
 use super::types::check_ordered;
 use super::window::define_windows;
 use crate::logical::{Node, Op};
@@ -192,8 +192,13 @@ impl Analyzer<'_> {
         name: &ast::ObjectName,
     ) -> Result<Vec<OutputItem>> {
         let table = &name.last().value;
+        // The released dialects ignore a schema that fits no table, as before an alias.
+        let is_exact = self.has_postgres_overloads()
+            || self.table_columns(scope, &name.parts).next().is_some();
+        let qualifier = if is_exact { &name.parts[..] } else { std::slice::from_ref(name.last()) };
+        self.check_one_table(scope, qualifier)?;
         // It includes the columns that USING hid.
-        let wanted = |c: &ScopeColumn| c.table.as_ref() == Some(table) && (!c.hidden || c.merged);
+        let wanted = |c: &ScopeColumn| qualifier_matches(c, qualifier) && (!c.hidden || c.merged);
         let own = self.expand_wildcard(scope, name.pos(), wanted)?;
         let is_wanted = |it: &OuterQuery| it.scope.columns.iter().any(wanted);
         let Some(index) = self.outer_queries.iter().rposition(is_wanted).filter(|_| own.is_empty())
