@@ -494,10 +494,21 @@ impl<'a> Analyzer<'a> {
             }
             return Ok(column.value());
         }
+        // In PostgreSQL, a table hides the outer ones of its name even if it lacks the column.
+        let is_hiding = id.is_none() && self.has_postgres_overloads();
+        let check_outer = |scope: &Scope| match is_hiding && scope.has_table(reference.qualifier())
+        {
+            true => Err(undefined_column(scope, reference)),
+            false => Ok(()),
+        };
+        check_outer(scope)?;
         let depth = self.outer_queries.len();
         for index in (0..depth).rev() {
             let Some(frame) = self.outer_queries.get_mut(index) else { break };
-            let Some(at) = find_column(&frame.scope, reference)? else { continue };
+            let Some(at) = find_column(&frame.scope, reference)? else {
+                check_outer(&frame.scope)?;
+                continue;
+            };
             let Some(column) = frame.scope.columns.get_mut(at) else { break };
             column.used = true;
             column.is_named |= id.is_none();
