@@ -58,6 +58,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "privilege_escapes",
     "privileges",
     "pushdown",
+    "qualified_names",
     "reflection",
     "planner_rewrites",
     "rewrites",
@@ -148,7 +149,7 @@ scripts! {
     comments dump extensions catalogs_15
     dialect_results postgres_expressions postgres_order postgres_types stored_dialects
     schemas table_sources temporary_tables partitioned_tables immutability
-    domains composite_types user_type_literals
+    domains composite_types user_type_literals qualified_names
     enums views view_dependencies view_privileges materialized_views
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones

@@ -23,6 +23,27 @@ const LOCK_STRENGTHS: [(&[&str], LockStrength); 4] = [
     (&["KEY", "SHARE"], LockStrength::KeyShare),
 ];
 
+/// Moves the clauses that follow a query in parentheses into it. PostgreSQL reads them as its own.
+fn merge_clauses(outer: &mut Query) -> Result<()> {
+    let QueryBody::Query(inner) = &mut outer.body else { return Ok(()) };
+    let doubled = [
+        ("ORDER BY", !outer.order_by.is_empty() && !inner.order_by.is_empty()),
+        ("LIMIT", outer.limit.is_some() && inner.limit.is_some()),
+        ("OFFSET", outer.offset.is_some() && inner.offset.is_some()),
+    ];
+    if let Some((clause, _)) = doubled.into_iter().find(|(_, is_doubled)| *is_doubled) {
+        return Err(ParseError::syntax(
+            format!("multiple {clause} clauses not allowed"),
+            outer.pos,
+        ));
+    }
+    inner.order_by.append(&mut outer.order_by);
+    inner.locking.append(&mut outer.locking);
+    inner.limit = inner.limit.take().or(outer.limit.take());
+    inner.offset = inner.offset.take().or(outer.offset.take());
+    merge_clauses(inner)
+}
+
 impl Cursor<'_> {
     /// Parses a whole query, INSERT, UPSERT, UPDATE, DELETE or MERGE.
     pub(super) fn data_statement(&mut self) -> Result<DataStatement> {
@@ -197,7 +218,10 @@ impl Cursor<'_> {
                 locking.extend(self.locking()?);
             } else {
                 let as_of = None;
-                let query = Query { with, body, order_by, limit, offset, locking, as_of, pos };
+                let mut query = Query { with, body, order_by, limit, offset, locking, as_of, pos };
+                if self.is_postgres() {
+                    merge_clauses(&mut query)?;
+                }
                 return Ok(Box::new(query));
             }
         }
