@@ -51,6 +51,9 @@ impl Session {
         if self.changes_partitioned(&parsed.statement).boxed().await? {
             return self.change_partitioned(source).boxed().await;
         }
+        if self.needs_table_lock(&parsed.statement) {
+            return self.change_atomically(source).boxed().await;
+        }
         let (tag, outcome) = match &parsed.statement {
             Statement::CreateTable(create) => return self.create_table(create).await,
             // Erasing the type keeps the check for `Send` within the compiler's recursion limit.

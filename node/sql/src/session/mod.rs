@@ -33,6 +33,7 @@ mod inferred_types;
 mod inspect;
 mod interruption;
 mod jobs;
+mod locking_changes;
 mod login;
 mod materialized_views;
 mod modes;

@@ -87,8 +87,7 @@ impl Session {
         })
     }
 
-    /// Runs such a statement in the open transaction, or in one of its own that is retried after a
-    /// conflict.
+    /// Runs such a statement.
     pub(super) async fn change_partitioned(&mut self, source: Source<'_>) -> Result<ExecResult> {
         self.info.node.require_version(Version::V0_2, FEATURE).await?;
         if matches!(&source.parsed.statement, Statement::CreateIndex(it) if it.concurrently)
@@ -96,9 +95,15 @@ impl Session {
         {
             return Err(SqlError::unsupported("CONCURRENTLY on a partitioned table"));
         }
+        self.change_atomically(source).await
+    }
+
+    /// Runs a schema change in the open transaction, or in one of its own that is retried after a
+    /// conflict.
+    pub(super) async fn change_atomically(&mut self, source: Source<'_>) -> Result<ExecResult> {
         let (can_retry, mut retries) = (self.txn.is_none(), RetryState::default());
         loop {
-            let outcome = self.attempt_partitioned(source).boxed().await;
+            let outcome = self.attempt_change(source).boxed().await;
             self.running_job = None;
             match outcome {
                 Err(error) if can_retry => self.roll_back_for_retry(error, &mut retries).await?,
@@ -107,7 +112,7 @@ impl Session {
         }
     }
 
-    async fn attempt_partitioned(&mut self, source: Source<'_>) -> Result<ExecResult> {
+    async fn attempt_change(&mut self, source: Source<'_>) -> Result<ExecResult> {
         source.cancel.check()?;
         let is_own = self.begin_schema_transaction(FEATURE, source.cancel).await?;
         let mut result = match &source.parsed.statement {

@@ -94,3 +94,32 @@ a> CREATE TABLE child (x TEXT, y TEXT)
 b& SELECT * FROM child
 a> COMMIT
 b.
+
+-- In `postgresql15`, a rename or a new default waits for open writers even outside a transaction.
+a> SET dialect = postgresql15
+b> SET dialect = postgresql15
+b> CREATE TABLE ledger (k INT PRIMARY KEY, v INT UNIQUE, w TEXT)
+a> BEGIN
+a> INSERT INTO ledger VALUES (1, 1)
+b& ALTER TABLE ledger RENAME TO old_ledger
+a> COMMIT
+b.
+a> BEGIN
+a> INSERT INTO old_ledger VALUES (2, 2)
+b& ALTER TABLE old_ledger ALTER w SET DEFAULT 'new'
+a> COMMIT
+b.
+b> UPDATE old_ledger SET w = DEFAULT
+
+-- A drop that reaches `lock_timeout` there has no effect.
+a> BEGIN
+a> SELECT count(*) FROM old_ledger
+b> SET lock_timeout = '10ms'
+b> ALTER TABLE old_ledger DROP COLUMN w
+b> ALTER TABLE old_ledger DROP CONSTRAINT ledger_v_key
+b> DROP TABLE old_ledger
+a> COMMIT
+a> INSERT INTO old_ledger VALUES (3, 2)
+a> TABLE old_ledger
+b> RESET lock_timeout
+b> DROP TABLE old_ledger
