@@ -9,6 +9,9 @@ use std::time::Duration;
 
 use super::results::Results;
 
+/// The limit on the characters of a failure's message in the summary.
+const MESSAGE_CHARS_MAX: usize = 300;
+
 /// Returns the name and reason of a test that a line reports as ignored.
 pub(super) fn ignored(line: &str) -> Option<(&str, &str)> {
     let (name, reason) = line.strip_prefix("test ")?.split_once(" ... ignored")?;
@@ -27,6 +30,15 @@ pub(super) struct Parser {
     /// The start time of each running test.
     running: BTreeMap<String, Duration>,
     results: Results,
+    /// The failed test whose output is being printed, until its message has been seen.
+    reporting: Option<Report>,
+}
+
+/// The position in the output of a failed test.
+struct Report {
+    test: String,
+    /// Whether the previous line announced a panic.
+    is_at_message: bool,
 }
 
 impl Parser {
@@ -35,7 +47,8 @@ impl Parser {
         let mut queued: VecDeque<String> = listed(list).map(str::to_owned).collect();
         let first = queued.drain(..threads.min(queued.len()));
         let running = first.map(|name| (name, Duration::ZERO)).collect();
-        Parser { binary: binary.to_owned(), queued, running, results: Results::default() }
+        let results = Results::default();
+        Parser { binary: binary.to_owned(), queued, running, results, reporting: None }
     }
 
     /// Whether the binary has no test to run.
@@ -48,6 +61,7 @@ impl Parser {
         if let Some((_, counts)) = line.split_once("test result: ") {
             self.add_counts(counts);
         }
+        self.find_message(line);
         let Some(event) = line.strip_prefix("test ") else { return };
         if let Some(start) =
             event.strip_suffix(" has started").and_then(|n| self.running.get_mut(n))
@@ -64,6 +78,28 @@ impl Parser {
                 self.running.extend(self.queued.pop_front().map(|next| (next, at)));
             }
         }
+    }
+
+    /// Adds the first line of a failed test's panic or error to its problem.
+    fn find_message(&mut self, line: &str) {
+        if let Some(test) =
+            line.strip_prefix("---- ").and_then(|it| it.strip_suffix(" stdout ----"))
+        {
+            self.reporting = Some(Report { test: test.to_owned(), is_at_message: false });
+            return;
+        }
+        let Some(report) = &mut self.reporting else { return };
+        let message = if report.is_at_message { Some(line) } else { line.strip_prefix("Error: ") };
+        let Some(message) = message else {
+            report.is_at_message = line.starts_with("thread '") && line.contains(" panicked at ");
+            return;
+        };
+        let failed = format!("failed: {}: {}", self.binary, report.test);
+        if let Some(problem) = self.results.problems.iter_mut().find(|it| **it == failed) {
+            problem.push_str(": ");
+            problem.extend(message.chars().take(MESSAGE_CHARS_MAX));
+        }
+        self.reporting = None;
     }
 
     fn add_counts(&mut self, counts: &str) {
@@ -115,6 +151,24 @@ mod tests {
         assert_eq!(seconds.collect::<Vec<_>>(), [(2, "bin: b"), (1, "bin: a"), (7, "bin: c")]);
         assert_eq!(results.to_string(), "2 passed, 1 failed");
         assert_eq!(results.problems, ["failed: bin: c"]);
+    }
+
+    #[test]
+    fn a_failed_test_is_named_with_its_first_message() {
+        let lines = [
+            "test a ... FAILED",
+            "test b ... FAILED",
+            "---- a stdout ----",
+            "seed 7",
+            "thread 'a' (12) panicked at a.rs:1:1:",
+            "timed out",
+            "Error: a later one",
+            "---- b stdout ----",
+            "Error: no pod",
+            "test result: FAILED. 0 passed; 2 failed; 0 ignored; finished in 9.1s",
+        ];
+        let results = parse(&lines.map(|line| (1, line)), false);
+        assert_eq!(results.problems, ["failed: bin: a: timed out", "failed: bin: b: no pod"]);
     }
 
     #[test]

@@ -11,6 +11,7 @@
 mod build;
 mod kubernetes;
 mod libtest;
+mod pressure;
 mod results;
 mod run;
 mod runner;

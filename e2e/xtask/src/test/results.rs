@@ -15,7 +15,7 @@ const SLOWEST: usize = 20;
 pub(super) struct Results {
     pub(super) passed: u64,
     pub(super) failed: u64,
-    /// One line for each test that failed or did not finish.
+    /// One line for each test that failed or did not finish, and for what is known of the cause.
     pub(super) problems: Vec<String>,
     /// The duration and name of each finished test.
     pub(super) durations: Vec<(Duration, String)>,

@@ -8,6 +8,7 @@ use crdb_kind::{Cmd, Stderr, Timeout};
 
 use super::build::TestBinary;
 use super::libtest::{self, Parser};
+use super::pressure;
 use super::results::{Results, TierRun};
 use super::suite::Suite;
 use super::tiers::{Env, Tier};
@@ -181,7 +182,11 @@ impl Runner<'_> {
         let succeeded = self.execute(command, |line| {
             parser.line(line, progress.elapsed().saturating_sub(started));
         });
-        Ok(parser.finish(succeeded))
+        let mut results = parser.finish(succeeded);
+        if !succeeded {
+            results.problems.extend(pressure::report(self.workspace.cache().root()));
+        }
+        Ok(results)
     }
 
     /// Runs a command and returns whether it succeeded. If other commands run concurrently, its
