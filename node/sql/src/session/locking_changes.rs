@@ -1,7 +1,8 @@
 //! The schema changes that lock their table even outside a transaction, as in PostgreSQL.
 //!
 //! Online, they would take effect before the open transactions have ended. None of them reads rows,
-//! so the lock is short once it is granted.
+//! so the lock is short once it is granted. But an ALTER TABLE is atomic, so its other actions run
+//! under the lock too, even those that read or rewrite the table.
 
 use crdb_sqlfront::ast::{AlterTableAction as Action, ColumnChange, RelationChange, Statement};
 
@@ -33,7 +34,7 @@ impl Session {
             Statement::AlterRelation(alter) => matches!(alter.change, RelationChange::Rename(_)),
             Statement::SetSchema(_) => true,
             Statement::AlterTable(alter) => {
-                alter.actions.iter().all(|it| is_fence(it) || has_timeout && is_drop(it))
+                alter.actions.iter().any(|it| is_fence(it) || has_timeout && is_drop(it))
             }
             Statement::DropIndex(drop) => has_timeout && !drop.concurrently,
             Statement::DropTable(_) => has_timeout,

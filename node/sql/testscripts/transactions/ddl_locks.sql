@@ -117,9 +117,22 @@ a> SELECT count(*) FROM old_ledger
 b> SET lock_timeout = '10ms'
 b> ALTER TABLE old_ledger DROP COLUMN w
 b> ALTER TABLE old_ledger DROP CONSTRAINT ledger_v_key
+b> ALTER TABLE old_ledger DROP w, ADD x INT
 b> DROP TABLE old_ledger
 a> COMMIT
 a> INSERT INTO old_ledger VALUES (3, 2)
+a> TABLE old_ledger
+b> RESET lock_timeout
+
+-- One such action locks the table for the whole statement. Online, it would not wait for a reader.
+a> BEGIN
+a> SELECT count(*) FROM old_ledger
+b& ALTER TABLE old_ledger ALTER v SET DEFAULT 1, ALTER v SET NOT NULL
+a> COMMIT
+b.
+a> INSERT INTO old_ledger VALUES (3, NULL)
+b> SET lock_timeout = '10s'
+b> ALTER TABLE old_ledger DROP w, ADD x INT DEFAULT 7
 a> TABLE old_ledger
 b> RESET lock_timeout
 b> DROP TABLE old_ledger
