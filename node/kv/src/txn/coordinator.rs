@@ -47,7 +47,7 @@ pub struct Txn {
     pub(super) meta: TxnMeta,
     /// The transaction's sequence number among those of this node.
     pub(super) number: u64,
-    /// The read timestamp, set by the first read.
+    /// The read timestamp, set by the first read or by [`Txn::take_snapshot`].
     pub(super) read_timestamp: Option<Timestamp>,
     pub(super) uncertainty_limit: Option<Timestamp>,
     /// The gateway's clock reading when the uncertainty limit was set.
@@ -179,11 +179,31 @@ impl Txn {
         &self.meta
     }
 
-    /// The timestamp of the snapshot, or `None` before the first read. Under READ COMMITTED each
+    /// The timestamp of the snapshot, or `None` before it is taken. Under READ COMMITTED each
     /// statement has its own.
     #[must_use]
     pub fn read_timestamp(&self) -> Option<Timestamp> {
         self.read_timestamp
+    }
+
+    /// Whether anything has been read at the snapshot.
+    #[must_use]
+    pub fn has_read(&self) -> bool {
+        self.read_timestamp.is_some() && !self.unread
+    }
+
+    /// Takes the snapshot now instead of at the first read, unless there is one already.
+    pub fn take_snapshot(&mut self) {
+        if self.read_timestamp.is_some() {
+            return;
+        }
+        // The transaction may have begun much earlier. The uncertainty interval has to cover every
+        // write that has been acknowledged by now.
+        let now = self.client.clock().now();
+        self.uncertainty_limit = Some(after(now, self.client.max_offset()));
+        self.observed = now;
+        self.read_timestamp = Some(now);
+        self.raise_write_timestamp(now);
     }
 
     /// Whether the transaction has buffered writes or may have intents.

@@ -47,7 +47,7 @@ impl Session {
         else {
             return Ok(());
         };
-        let has_read = open.kv.as_ref().is_some_and(|kv| kv.read_timestamp().is_some());
+        let has_read = open.kv.as_ref().is_some_and(crdb_kv::Txn::has_read);
         if !open.modes.read_only || has_read || !open.savepoints.is_empty() {
             let feature = "pg_export_snapshot() in a transaction that can write, has read or has \
                            savepoints";

@@ -162,8 +162,14 @@ impl Session {
         open.used = true;
         let (read_only, committed) =
             (open.modes.read_only, open.modes.isolation == Isolation::ReadCommitted);
+        // In PostgreSQL the first query takes the snapshot, whether or not it reads a table.
+        let takes_snapshot = !committed && self.info.env.dialect.rules().has_postgres_locks;
         let kv = open.txn(&client);
         kv.begin_statement();
+        // Otherwise a read goes first: at its leaseholder's timestamp, no write is uncertain.
+        if takes_snapshot && plan.tables.uses.is_empty() {
+            kv.take_snapshot();
+        }
         kv.report_release(&self.releases);
         kv.set_lock_timeout(lock_timeout);
         let mark = committed.then(|| kv.savepoint());
@@ -199,14 +205,10 @@ impl Session {
         match (ran, mark) {
             (Ok(ran), mark) => {
                 mark.into_iter().for_each(|mark| kv.release(mark));
-                let (mut result, left) = match ran {
-                    PlanResult::Complete(result) => (result, None),
-                    PlanResult::Partial(result, left) => (result, Some(*left)),
-                };
-                result.columns.clone_from(&prepared.columns);
-                let Some(left) = left else { return Ok(Execution::Complete(result)) };
-                let rest = self.register_result(left, text_of(prepared))?;
-                Ok(Execution::Partial(result, rest))
+                if takes_snapshot {
+                    kv.take_snapshot();
+                }
+                self.execution_of(prepared, ran)
             }
             (Err(error), Some(mark)) if error.retry == Some(Retry::Conflict) => {
                 kv.undo_statement(mark).await.map_err(txn_error)?;
@@ -219,6 +221,18 @@ impl Session {
             }
             (Err(error), _) => Err(error),
         }
+    }
+
+    /// Gives a result its columns, and registers its unread rows with the open transaction.
+    fn execution_of(&mut self, prepared: &Prepared, ran: PlanResult) -> Result<Execution> {
+        let (mut result, left) = match ran {
+            PlanResult::Complete(result) => (result, None),
+            PlanResult::Partial(result, left) => (result, Some(*left)),
+        };
+        result.columns.clone_from(&prepared.columns);
+        let Some(left) = left else { return Ok(Execution::Complete(result)) };
+        let rest = self.register_result(left, text_of(prepared))?;
+        Ok(Execution::Partial(result, rest))
     }
 
     /// Exchanges a snapshot for the open transaction's pin on the tables of a statement.

@@ -124,7 +124,7 @@ fn script(name: &str) {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testscripts/transactions");
     let input = std::fs::read_to_string(dir.join(format!("{name}.sql"))).expect("the script");
     let cluster = Cluster::new(3);
-    let cluster = if name.starts_with("ddl") || name.ends_with("_locks") {
+    let cluster = if name.starts_with("ddl") || name.ends_with("_locks") || name == "snapshots" {
         cluster.upgraded()
     } else {
         cluster
@@ -176,4 +176,4 @@ macro_rules! scripts {
     };
 }
 
-scripts! { catalog states conflicts locking savepoints read_committed modes as_of implicit activity advisory queue deferred_locks savepoint_locks key_share_locks moved_row_locks ddl ddl_alter ddl_locks ddl_schemas }
+scripts! { catalog states conflicts locking savepoints read_committed snapshots modes as_of implicit activity advisory queue deferred_locks savepoint_locks key_share_locks moved_row_locks ddl ddl_alter ddl_locks ddl_schemas }
