@@ -49,3 +49,13 @@ SET no_such_variable = 1
 SELECT pg_size_pretty(n) FROM (VALUES (10.5), (10239.9), (10751.9), (-10752), (1e30), ('NaN'), ('-Infinity')) v (n)
 
 SELECT query_to_xml('SELECT 1', true, true, '')
+
+-- Three variables name their column in mixed case.
+
+SHOW timezone
+
+SHOW TIME ZONE
+
+SHOW "DATESTYLE"
+
+SHOW intervalstyle

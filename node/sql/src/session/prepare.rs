@@ -21,7 +21,7 @@ use super::inferred_types::has_inferred;
 use super::plan_cache_mode::PlanCacheMode;
 use super::txn::{OpenTxn, is_retryable};
 use super::{CancelFlag, Session, TransactionStatus, backup_columns, control, inspect, ranges};
-use crate::tables::show::show_columns;
+use crate::tables::show::statement_columns;
 
 /// The version of a plan that does not depend on the catalog.
 const ANY_VERSION: u64 = 0;
@@ -183,7 +183,7 @@ impl Session {
         let (Analyzed { plan, columns, params, tables, parameters }, bytes) =
             self.plan_statement(snapshot, parsed, given, None)?;
         let columns = match (&parsed.statement, columns) {
-            (Statement::Show(show), _) => Some(show_columns(show)?),
+            (Statement::Show(show), _) => Some(statement_columns(show, self.info.env.dialect)?),
             (Statement::Backup(statement), _) => backup_columns::columns(statement),
             (Statement::Inspect(_), _) => Some(inspect::columns()),
             (other, None) => ranges::columns(other),

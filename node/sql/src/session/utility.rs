@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 
 use super::drop_owned::DropOwned;
 use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, literal_text};
-use crate::tables::show::show_rows;
+use crate::tables::show::{show_rows, statement_columns};
 
 /// The variable of SET SESSION AUTHORIZATION. It never changes, so setting it only resets the role.
 const SESSION_AUTHORIZATION: &str = "session_authorization";
@@ -181,7 +181,7 @@ impl Session {
             let snapshot = self.begin_statement().await?;
             match show_rows(&self.services, &self.info, show, params).await {
                 Ok(rows) => {
-                    let columns = crate::tables::show::show_columns(show)?;
+                    let columns = statement_columns(show, self.info.env.dialect)?;
                     return Ok(ExecResult {
                         columns: Some(columns.into()),
                         rows,

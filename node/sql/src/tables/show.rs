@@ -1,5 +1,6 @@
 //! The columns and rows of SHOW statements.
 
+use crdb_settings::Dialect;
 use crdb_sql_catalog::{Access, CatalogData, Object, SchemaRef, TableDesc};
 use crdb_sql_plan::analyze::{Params, display_name, show_needs, user_relation, user_table};
 use crdb_sql_plan::physical::Column;
@@ -35,6 +36,21 @@ const STATISTICS_COLUMNS: [(&str, S); 8] = [
 
 fn columns(list: &[(&str, S)]) -> Vec<Column> {
     list.iter().map(|(name, ty)| Column::new(*name, *ty)).collect()
+}
+
+/// The variables whose names PostgreSQL does not spell in lower case.
+const MIXED_CASE_VARIABLES: [&str; 3] = ["DateStyle", "IntervalStyle", "TimeZone"];
+
+/// The columns of a SHOW that is a statement of its own.
+pub(crate) fn statement_columns(show: &ast::Show, dialect: Dialect) -> Result<Vec<Column>> {
+    if let ast::Show::Variable { name, .. } = show
+        && dialect.rules().has_version_15_catalogs
+        && let Some(spelled) =
+            MIXED_CASE_VARIABLES.into_iter().find(|it| it.eq_ignore_ascii_case(column_of(name)))
+    {
+        return Ok(columns(&[(spelled, S::Text)]));
+    }
+    show_columns(show)
 }
 
 /// The columns of a SHOW.
