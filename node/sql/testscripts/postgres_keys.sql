@@ -67,3 +67,31 @@ SELECT x FROM (VALUES (1)) a (x) JOIN (VALUES (1::numeric(5, 2))) b (x) USING (x
 SELECT x FROM (VALUES (1)) a (x) JOIN (VALUES (1.0)) b (x) USING (x)
 
 SELECT j.id FROM t JOIN t u USING (id) AS j
+
+-- Indexes share their names with the other relations.
+
+CREATE TABLE indexed (a int)
+
+CREATE SEQUENCE counter
+
+CREATE VIEW of_indexed AS TABLE indexed
+
+CREATE INDEX IF NOT EXISTS indexed ON indexed (a)
+
+CREATE INDEX IF NOT EXISTS counter ON indexed (a)
+
+CREATE INDEX IF NOT EXISTS of_indexed ON indexed (missing)
+
+CREATE INDEX IF NOT EXISTS indexed_by_a ON indexed (a)
+
+CREATE INDEX IF NOT EXISTS indexed_by_a ON indexed (a)
+
+DROP INDEX IF EXISTS indexed
+
+DROP INDEX counter
+
+DROP INDEX IF EXISTS indexed_by_a, of_indexed
+
+DROP INDEX IF EXISTS missing
+
+SELECT indexname FROM pg_indexes WHERE tablename = 'indexed'

@@ -170,11 +170,19 @@ impl SchemaChanger {
         let info = statement.info;
         self.alter_table(statement, name, &|edits, table| {
             let snapshot = edits.snapshot;
+            let (rules, state) = (info.env.dialect.rules(), self.first_index_state(table));
+            // PostgreSQL checks the definition first, and then skips for any relation of that name.
+            let mut is_taken = false;
+            if create.if_not_exists && rules.has_postgres_restrictions {
+                let mut copy = TableDesc::clone(table);
+                match add_index(info.analysis(), snapshot, &mut copy, &create.index, state) {
+                    Err(error) if error.code == SqlState::DUPLICATE_TABLE => is_taken = true,
+                    added => added?,
+                }
+            }
             let exists = |name: &&ast::Ident| {
                 let mut tables = snapshot.tables_with_index(table.schema, &name.value);
-                tables.any(|it| {
-                    it.id == table.id || info.env.dialect.rules().has_schema_wide_index_names
-                })
+                is_taken || tables.any(|it| it.id == table.id || rules.has_schema_wide_index_names)
             };
             if let Some(name) =
                 create.index.name.as_ref().filter(|name| create.if_not_exists && exists(name))
@@ -182,13 +190,7 @@ impl SchemaChanger {
                 edits.notices.push(format!("relation \"{}\" already exists, skipping", name.value));
                 return Ok(());
             }
-            add_index(
-                info.analysis(),
-                snapshot,
-                edits.edit(table),
-                &create.index,
-                self.first_index_state(table),
-            )
+            add_index(info.analysis(), snapshot, edits.edit(table), &create.index, state)
         })
         .await
     }

@@ -387,6 +387,9 @@ impl Session {
         source: Source<'_>,
     ) -> Result<Vec<String>> {
         let (node, mut notices) = (Arc::clone(&self.services), Vec::new());
+        if self.info.env.dialect.rules().has_postgres_restrictions {
+            self.refuse_other_relations(&drop.names).await?;
+        }
         for written in &drop.names {
             let index = written.index.as_ref().unwrap_or(written.table.last()).as_str();
             match self.indexed_table(written).await? {
@@ -407,6 +410,24 @@ impl Session {
             }
         }
         Ok(notices)
+    }
+
+    /// Fails if a name in a DROP INDEX is that of a table, view or sequence. All are checked first,
+    /// because an online drop cannot be undone.
+    async fn refuse_other_relations(&mut self, names: &[ast::TableOrIndex]) -> Result<()> {
+        for written in names {
+            if written.index.is_some() || !matches!(self.indexed_table(written).await, Ok(None)) {
+                continue;
+            }
+            let catalog = self.begin_statement().await?.data();
+            if let Ok(name) = table_name(self.info.analysis(), &catalog, &written.table)
+                && catalog.has_live_relation(name.schema, &name.name)
+            {
+                let message = format!("\"{}\" is not an index", name.name);
+                return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+            }
+        }
+        Ok(())
     }
 
     /// Finds the table of an index that is named with or without its table.
