@@ -206,3 +206,25 @@ CREATE TABLE of_rows AS SELECT limited FROM limited
 CREATE VIEW of_rows_too AS SELECT array_agg(limited) FROM limited
 
 CREATE VIEW of_records AS SELECT ROW(a, b) FROM limited
+
+-- WITH NO DATA needs to reach its sources, but not to read them.
+
+CREATE USER copier
+
+GRANT CREATE ON SCHEMA public TO copier
+
+CREATE SCHEMA closed
+
+CREATE TABLE closed.secrets (a int)
+
+SET ROLE copier
+
+CREATE TABLE shape AS SELECT a, n FROM limited WITH NO DATA
+
+TABLE shape
+
+CREATE TABLE contents AS SELECT a, n FROM limited
+
+CREATE TABLE closed_shape AS TABLE closed.secrets WITH NO DATA
+
+RESET ROLE

@@ -132,6 +132,18 @@ impl PlanNeeds {
         self.check_relations(rights, |_| true)
     }
 
+    /// Like [`Self::check`], for a query that is only described. It has to reach the relations that
+    /// it names, but needs no privilege on them.
+    pub fn check_described(&self, rights: &Rights) -> Result<()> {
+        self.check_relations(rights, |_| false)?;
+        for &(run_as, relation, _) in self.relations.keys() {
+            if run_as == RunAs::User && !rights.is_admin() {
+                rights.check(&[Need::Reachable(relation)])?;
+            }
+        }
+        Ok(())
+    }
+
     /// Like [`Self::check`], for a query that has begun with the rights `before`. A view may have
     /// been dropped since.
     pub fn check_running(&self, rights: &Rights, before: &Rights) -> Result<()> {

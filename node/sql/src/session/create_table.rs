@@ -72,7 +72,13 @@ impl Session {
     async fn describe_query(&mut self, creation: Creation<'_>) -> Result<Option<Arc<Prepared>>> {
         let Some(source) = &creation.create.as_query else { return Ok(None) };
         let described = self.plan_part(creation, Statement::Query(source.query.clone())).await?;
-        described.plan().tables.needs.check(&self.info.env.rights)?;
+        let (plan, env) = (described.plan(), &self.info.env);
+        // The catalogs show the names and types of all columns anyway.
+        if !source.with_data && env.dialect.rules().has_version_15_catalogs {
+            plan.tables.needs.check_described(&env.rights)?;
+        } else {
+            plan.tables.needs.check(&env.rights)?;
+        }
         Ok(Some(described))
     }
 
