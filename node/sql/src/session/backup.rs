@@ -44,7 +44,7 @@ impl Session {
             let message = format!("{tag} cannot run inside a transaction block");
             return Err(SqlError::new(SqlState::ACTIVE_TRANSACTION, message));
         }
-        let modes = self.txn.as_ref().map_or(self.defaults, |open| open.modes);
+        let modes = self.txn.as_ref().map_or_else(|| self.default_modes(), |open| open.modes);
         if modes.read_only && !matches!(statement, BackupStatement::Backup(_)) {
             return Err(read_only_error(tag));
         }

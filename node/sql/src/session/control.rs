@@ -141,7 +141,7 @@ impl Session {
                 open.explicit = true;
             }
             None => {
-                let mut modes = self.with_modes(self.defaults, requested, false).await?;
+                let mut modes = self.with_modes(self.default_modes(), requested, false).await?;
                 if modes.read_only && modes.as_of.is_none() {
                     modes.as_of = self.follower_read();
                 }
@@ -157,7 +157,7 @@ impl Session {
     async fn set_transaction(&mut self, requested: &TransactionModes) -> Result<ExecResult> {
         let mut result = tagged("SET");
         if self.txn.is_none() && self.has_variable_scope() {
-            self.open(self.defaults, false);
+            self.open(self.default_modes(), false);
         }
         let Some(open) = self.txn.as_ref().filter(|_| self.has_variable_scope()) else {
             let message = "SET TRANSACTION can only be used in transaction blocks";

@@ -358,7 +358,7 @@ impl Session {
             }
         };
         if self.txn.is_none() {
-            self.open(self.defaults, false);
+            self.open(self.default_modes(), false);
         }
         self.open_transaction()?.deferred.is_copying = true;
         let written = Box::pin(self.execute(&prepared, &copy.values, cancel, false)).await;

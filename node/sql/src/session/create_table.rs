@@ -93,7 +93,7 @@ impl Session {
         if is_own && query.iter().all(|it| it.plan().tables.uses.iter().all(|it| !it.writes)) {
             // One snapshot is all that a copy needs. Validating its reads at the commit would
             // fail for as long as others write the source.
-            self.open(Modes { isolation: Isolation::ReadCommitted, ..self.defaults }, false);
+            self.open(Modes { isolation: Isolation::ReadCommitted, ..self.default_modes() }, false);
         }
         let what = if query.is_some() { "tables from queries" } else { "temporary tables" };
         self.begin_schema_transaction(what, cancel).await?;

@@ -239,7 +239,7 @@ impl Session {
     ) -> Result<()> {
         self.check_new_cursor(name)?;
         if self.txn.is_none() {
-            self.open(self.defaults, false);
+            self.open(self.default_modes(), false);
         }
         let PortalRows { prepared, binary_columns, sent, rows, rest, rights } = portal;
         let desc = CursorDesc {

@@ -181,7 +181,7 @@ impl Session {
         }
         if !request.last && self.txn.is_none() && self.joins_transaction(&prepared.parsed.statement)
         {
-            self.open(self.defaults, false);
+            self.open(self.default_modes(), false);
         }
         let params =
             crdb_sql_plan::analyze::Params { types: &prepared.param_types, values: params };
@@ -217,7 +217,7 @@ impl Session {
             if is_alone && !(self.has_commit_actions && writes()) {
                 return self.run_autocommit(prepared, params, cancel, (as_of, None), buffer).await;
             }
-            self.open(self.defaults, false);
+            self.open(self.default_modes(), false);
         }
         self.set_as_of(as_of)?;
         // An implicit transaction that has written must commit before the client sees the rows of

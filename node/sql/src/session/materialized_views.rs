@@ -131,7 +131,7 @@ impl Session {
         let is_own = self.txn.is_none();
         if is_own {
             // As for CREATE TABLE AS, one snapshot of the sources is enough.
-            self.open(Modes { isolation: Isolation::ReadCommitted, ..self.defaults }, false);
+            self.open(Modes { isolation: Isolation::ReadCommitted, ..self.default_modes() }, false);
         }
         self.begin_schema_transaction(FEATURE, source.cancel).await?;
         let mut result = match statement {

@@ -120,7 +120,7 @@ pub struct Session {
     /// `default_transaction_use_follower_reads`.
     follower_reads: bool,
     plan_cache_mode: PlanCacheMode,
-    /// The default modes for new transactions.
+    /// The modes that the variables name. New transactions take [`Self::default_modes`].
     defaults: Modes,
     /// The open multi-statement transaction, if any.
     txn: Option<OpenTxn>,

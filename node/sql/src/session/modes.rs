@@ -55,12 +55,24 @@ impl Modes {
 }
 
 impl Session {
+    /// Returns the modes of a transaction that begins now. In PostgreSQL it has begun with its
+    /// batch, so a SET of the defaults in that batch comes too late.
+    pub(super) fn default_modes(&self) -> Modes {
+        let is_postgres = |vars: &Vars| vars.dialect().rules().has_postgres_restrictions;
+        match &self.vars_before_batch {
+            Some(before) if is_postgres(before) && is_postgres(&self.info.env.vars) => {
+                Modes::defaults(before).unwrap_or(self.defaults)
+            }
+            _ => self.defaults,
+        }
+    }
+
     /// Publishes the current transaction state to the `transaction_*` variables and the registry.
     pub(super) fn publish_txn_state(&mut self) {
         let modes = self
             .txn
             .as_ref()
-            .map_or_else(|| self.effective_isolation(self.defaults), |open| open.modes);
+            .map_or_else(|| self.effective_isolation(self.default_modes()), |open| open.modes);
         let status = match &self.txn {
             Some(open) if open.released => "CommitWait",
             _ => match self.status() {

@@ -33,7 +33,7 @@ impl Session {
     ) -> Result<Execution> {
         let mut retries = RetryState::default();
         self.set_transaction_time(None);
-        let mut modes = self.effective_isolation(self.defaults);
+        let mut modes = self.effective_isolation(self.default_modes());
         modes.read_only |= as_of.is_some();
         self.info.env.txn.read_only = modes.read_only;
         loop {

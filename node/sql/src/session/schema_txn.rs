@@ -57,7 +57,11 @@ impl Session {
         cancel: &CancelFlag,
     ) -> Result<()> {
         let Some(open) = &self.txn else {
-            return if self.defaults.read_only { Err(read_only_error(what)) } else { Ok(()) };
+            return if self.default_modes().read_only {
+                Err(read_only_error(what))
+            } else {
+                Ok(())
+            };
         };
         if open.modes.read_only {
             return Err(read_only_error(what));
@@ -134,7 +138,7 @@ impl Session {
         self.info.node.require_version(Version::MIGRATIONS, what).await?;
         let is_new = self.txn.is_none();
         if is_new {
-            self.open(self.defaults, false);
+            self.open(self.default_modes(), false);
         }
         self.lend_txn(cancel).await.map(|()| is_new)
     }

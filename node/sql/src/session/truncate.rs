@@ -109,7 +109,7 @@ impl Session {
                     .await
                     .map(Some);
             }
-            self.open(self.defaults, false);
+            self.open(self.default_modes(), false);
             self.truncate_rows(&targets, cancel).await?;
             result.committed = self.has_written();
             self.commit(cancel).await?;
@@ -146,7 +146,7 @@ impl Session {
     ) -> Result<ExecResult> {
         let mut tries = self.info.node.limits.schema_change_tries;
         loop {
-            self.open(self.defaults, false);
+            self.open(self.default_modes(), false);
             let error = match self.truncate_in_transaction(truncate, cancel).await {
                 Ok(result) => match self.commit(cancel).await {
                     Ok(()) => return Ok(ExecResult { committed: true, ..result }),

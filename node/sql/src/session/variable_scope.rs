@@ -39,13 +39,19 @@ impl Session {
 
     /// Ends all SET LOCALs, and returns the changed variables to report to the client.
     pub(super) fn end_variable_scope(&mut self, end: ScopeEnd) -> Vec<(String, String)> {
-        let mut vars = match self.vars_before_batch.take() {
-            Some(before) if end == ScopeEnd::Rollback => before,
-            _ if self.info.env.vars.has_locals() => self.info.env.vars.clone(),
-            _ => return Vec::new(),
+        let restored = match self.vars_before_batch.take() {
+            Some(before) if end == ScopeEnd::Rollback => Some(before),
+            _ if self.info.env.vars.has_locals() => Some(self.info.env.vars.clone()),
+            Some(_) => None,
+            None => return Vec::new(),
         };
-        vars.end_locals();
-        self.restore(vars)
+        let changed = restored.map_or_else(Vec::new, |mut vars| {
+            vars.end_locals();
+            self.restore(vars)
+        });
+        // The next transaction may have other default modes.
+        self.publish_txn_state();
+        changed
     }
 
     /// Like [`Self::end_variable_scope`], and reports the changes with the next response.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crdb_sql::{CancelFlag, Session};
 
 use crate::access::{cluster, code, must};
-use crate::harness::{block_on, row_texts};
+use crate::harness::{Cluster, block_on, row_texts};
 
 /// Runs a query string as a connection does, and returns all rows and the SQLSTATE of any error.
 fn batch(session: &mut Session, text: &str) -> String {
@@ -52,6 +52,38 @@ fn variables_last_as_long_as_in_postgresql() {
         assert_eq!(batch(&mut root, text), output, "{text}");
         let state = "SELECT current_user, current_setting('a.b')";
         assert_eq!(batch(&mut root, state), after, "{text}");
+    }
+}
+
+#[test]
+fn new_default_modes_wait_for_the_next_transaction() {
+    let cluster = Cluster::new(1).upgraded();
+    must(&mut cluster.session(0), "CREATE TABLE t (k INT)");
+    let (read_only, serializable) = (
+        "SET default_transaction_read_only = on",
+        "SET default_transaction_isolation = serializable",
+    );
+    let (access, level) = ("SHOW transaction_read_only", "SHOW transaction_isolation");
+    // A dialect, a query string, its output, and the access mode afterwards.
+    for (dialect, text, output, after) in [
+        ("postgresql15", format!("{read_only}; INSERT INTO t VALUES (1); {access}"), "off", "on"),
+        ("postgresql15", format!("{read_only}; {access}"), "off", "on"),
+        ("postgresql15", format!("{read_only}; COMMIT; DELETE FROM t"), "25006", "on"),
+        ("postgresql15", format!("{read_only}; COMMIT; {access}"), "on", "on"),
+        ("postgresql15", format!("{read_only}; SELECT 1 / 0"), "22012", "off"),
+        ("postgresql15", format!("{serializable}; BEGIN; {level}; END"), "read committed", "off"),
+        (
+            "postgresql15",
+            format!("{serializable}; END; BEGIN; {level}; END"),
+            "serializable",
+            "off",
+        ),
+        ("postgresql", format!("{read_only}; DELETE FROM t"), "25006", "off"),
+    ] {
+        let mut session = cluster.session(0);
+        must(&mut session, &format!("SET dialect = {dialect}"));
+        assert_eq!(batch(&mut session, &text), output, "{text}");
+        assert_eq!(batch(&mut session, access), after, "{text}");
     }
 }
 
