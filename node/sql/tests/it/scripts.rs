@@ -50,6 +50,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "partitioned_tables",
     "postgres_edges",
     "postgres_expressions",
+    "postgres_forms",
     "postgres_keys",
     "postgres_order",
     "postgres_rows",
@@ -149,7 +150,7 @@ scripts! {
     comments dump extensions catalogs_15
     dialect_results postgres_expressions postgres_order postgres_types stored_dialects
     schemas table_sources temporary_tables partitioned_tables immutability
-    domains composite_types user_type_literals qualified_names
+    domains composite_types user_type_literals qualified_names postgres_forms
     enums views view_dependencies view_privileges materialized_views
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones

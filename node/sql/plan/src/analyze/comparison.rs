@@ -9,8 +9,9 @@ use crdb_value::{Datum, Result, Semantics, SqlError, SqlState, SqlType, TypeSpec
 use super::Analyzer;
 use super::collate::{SortKeys, ordered};
 use super::operands::Operands;
-use super::raw::{Raw, SharedOperands, Typed, boolean};
+use super::raw::{Raw, SharedOperands, Typed, Unplanned, boolean, has_effects, has_srf};
 use super::scope::{Clause, Scope};
+use super::types::common_type;
 
 /// The most fields of a row comparison such as `<` that become one chain, which nests for each.
 const CHAINED_FIELDS_MAX: usize = 100;
@@ -34,6 +35,15 @@ pub(super) fn no_operator(name: &str, left: SqlType, right: SqlType, pos: ast::P
 
 pub(super) fn unequal_rows_error(pos: ast::Pos) -> SqlError {
     SqlError::syntax("unequal number of entries in row expressions").with_position(pos.0)
+}
+
+/// Whether an expression reads a column of its own query, even through a subquery.
+fn reads_own_column(e: &Raw) -> bool {
+    e.any(&mut |part| match part {
+        Raw::Column(_) => true,
+        Raw::Unplanned(Unplanned::Subquery(it), _) => !it.outer_columns.is_empty(),
+        _ => false,
+    })
 }
 
 impl Analyzer<'_> {
@@ -286,6 +296,9 @@ impl Analyzer<'_> {
             let any = Raw::any_of(equalities).unwrap_or(Raw::Const(Datum::Bool(false)));
             return Ok(boolean(if negated { Raw::Not(Box::new(any)) } else { any }));
         }
+        if self.has_postgres_overloads() {
+            return self.postgres_in_list(scope, (e, list), negated, pos, clause).map(boolean);
+        }
         let value = self.expr(scope, e, clause)?;
         let items = self.exprs(scope, list, clause)?;
         let items = self.with_padding_of(value.ty(), items)?;
@@ -302,22 +315,81 @@ impl Analyzer<'_> {
         Ok(boolean(shared.around(if negated { Raw::Not(Box::new(any)) } else { any })))
     }
 
+    /// Analyzes an IN list as PostgreSQL does. The items without columns stay a list if they have
+    /// a common type. Each other item is a comparison of its own, after that list.
+    fn postgres_in_list(
+        &mut self,
+        scope: &mut Scope,
+        (e, list): (&ast::Expr, &[ast::Expr]),
+        negated: bool,
+        pos: ast::Pos,
+        clause: Clause,
+    ) -> Result<Raw> {
+        let value = self.expr(scope, e, clause)?;
+        let items = self.exprs(scope, list, clause)?;
+        let common = self.list_type(value.ty(), &items);
+        let (mut listed, mut others) = (Vec::new(), Vec::new());
+        for item in items {
+            match common.filter(|_| !reads_own_column(&item.expr)) {
+                Some(ty) => {
+                    let collation = item.collation;
+                    let expr = self.coerce_implicit(item, ty)?;
+                    listed.push(Typed { collation, ..Typed::new(expr, ty) });
+                }
+                None => others.push(item),
+            }
+        }
+        if others.is_empty() {
+            return self.typed_in_list(value, listed, negated, pos);
+        }
+        if others.iter().chain([&value]).any(|it| has_srf(&it.expr)) {
+            let message = "argument of IN must not return a set";
+            return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message).with_position(pos.0));
+        }
+        // Each comparison evaluates the left side again, which only a volatile one can show.
+        let is_repeated = value.expr.is_volatile() || has_effects(&value.expr);
+        let (mut shared, mut tests) = (SharedOperands::default(), Vec::new());
+        let value = if is_repeated || list.len() == 1 { value } else { shared.add(value) };
+        if !listed.is_empty() {
+            tests.push(self.typed_in_list(value.clone(), listed, false, pos)?);
+        }
+        for item in others {
+            let left = match is_repeated && !tests.is_empty() {
+                true => self.expr(scope, e, clause)?,
+                false => value.clone(),
+            };
+            tests.push(self.compare(CmpOp::Eq, left, item, pos)?);
+        }
+        let any = Raw::any_of(tests).unwrap_or(Raw::Const(Datum::Bool(false)));
+        Ok(shared.around(if negated { Raw::Not(Box::new(any)) } else { any }))
+    }
+
+    /// Returns the element type of the array that PostgreSQL makes of the items of an IN list that
+    /// read no column. It makes none of a single item, of arrays or of records.
+    fn list_type(&self, left: SqlType, items: &[Typed]) -> Option<SqlType> {
+        let (mut types, semantics) = (vec![left], self.semantics());
+        types.extend(items.iter().filter(|it| !reads_own_column(&it.expr)).map(Typed::ty));
+        let common = common_type("IN", &types, semantics).ok()?;
+        let converts = |ty: &SqlType| {
+            *ty == SqlType::Unknown
+                || semantics.cast_context(*ty, common) == Some(CastContext::Implicit)
+        };
+        let is_element = !matches!(common, SqlType::Array(_) | SqlType::Record);
+        (types.len() > 2 && is_element && types.iter().all(converts)).then_some(common)
+    }
+
     /// Converts the items of an IN list that read no column to the type of its left side, if they
-    /// are at least two. As in PostgreSQL, that side alone then decides on padding and precision.
+    /// are at least two. As in PostgreSQL, that side alone then decides on padding.
     fn with_padding_of(&mut self, left: SqlType, items: Vec<Typed>) -> Result<Vec<Typed>> {
         use SqlType::{Bpchar, Text, Varchar};
         let (from, to) = match left {
-            SqlType::Float4 if self.has_postgres_overloads() => (SqlType::Numeric, left),
             Varchar if !self.keeps_padding => (Bpchar, Text),
             Bpchar if !self.keeps_padding => (Text, Bpchar),
             _ => return Ok(items),
         };
         let is_listed = |it: &Typed| !it.expr.any(&mut |e| matches!(e, Raw::Column(_)));
         let is_list = items.iter().filter(|it| is_listed(it)).nth(1).is_some();
-        let converted = |it: Typed| match is_list
-            && (it.ty() == from || it.ty().is_int() && to.is_float())
-            && is_listed(&it)
-        {
+        let converted = |it: Typed| match is_list && it.ty() == from && is_listed(&it) {
             true => Ok(Typed::new(self.coerce_implicit(it, to)?, to)),
             false => Ok(it),
         };
@@ -346,9 +418,6 @@ impl Analyzer<'_> {
         };
         items = items.into_iter().map(|i| self.coerce_to_char(i, others)).collect::<Result<_>>()?;
         ty = op::comparison_type(ty, SqlType::Unknown).unwrap_or(ty);
-        if let [only] = items.as_slice() {
-            ty = self.literal_type(ty, [others, only.ty()]);
-        }
         let to = TypeSpec::plain(ty);
         let expr = self.coerce(value, to, CastContext::Assignment)?;
         let (expr, mut list) = (self.compared(expr, (others, ty)), Vec::new());

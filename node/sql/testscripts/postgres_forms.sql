@@ -1,0 +1,40 @@
+-- IN lists, RETURNING, ILIKE and calls written as fields. The results of `postgresql15` are
+-- PostgreSQL's.
+
+SET dialect = postgresql15
+
+CREATE TABLE t (id int PRIMARY KEY, r real, f float8, n numeric, c char(3), v varchar(5), x text, d date, ts timestamp)
+
+INSERT INTO t VALUES (1, 0.1, 0.5, 0.3, 'a', 'a ', 'b', '2020-01-01', '2020-01-02 10:00')
+
+-- Only the items without columns get a common type, and only if they are several.
+SELECT r IN (0.1, f) AS a, r IN (0.1, 0.2, f) AS b, r IN (0.1, 0.2, n) AS c, r NOT IN (0.1, 0.2, f) AS d, r IN (0.1) AS e FROM t
+
+SELECT d IN ('2020-01-01 10:00', ts) AS a, d IN ('2020-01-01 10:00', '2021-01-01'::timestamp) AS b FROM t
+
+SELECT 9007199254740993 IN (9007199254740992, f) AS a, 0.30000000000000001 IN (n, f) AS b FROM t
+
+SELECT c IN ('a ', x) AS a, c IN (v, x) AS b, v IN (c, x) AS c, v IN ('a', 'b', x) AS d, c IN ('a '::text, x) AS e FROM t
+
+SELECT '1' IN (x, id) AS a, id IN (2, NULL, n) AS b, id NOT IN (2, 3, n) AS c, id NOT IN (NULL, n) AS d FROM t
+
+SELECT r IN (0.1, (SELECT 0.2)) AS a, r IN (0.1, (SELECT n)) AS b, (SELECT r IN (0.1, n)) AS c FROM t
+
+SELECT id IN ('1.5', n) FROM t
+
+SELECT id IN (1, 2, x) FROM t
+
+SELECT ARRAY[id] IN ('{1}', '{2}') FROM t
+
+SELECT generate_series(1, 2) IN (1, 3)
+
+SELECT generate_series(1, 2) IN (1, id) FROM t
+
+SELECT id FROM t WHERE id IN (1, 2) AND id IN (3, 4, n + 0.7)
+
+-- The left side runs once for the list, and once for each other item until one matches.
+CREATE SEQUENCE s
+
+SELECT nextval('s') IN (7, 8, 9) AS found, currval('s') FROM t
+
+SELECT nextval('s') IN (id, 7, id + 3, 8, id + 9) AS found, currval('s') FROM t
