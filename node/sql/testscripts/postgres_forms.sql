@@ -38,3 +38,13 @@ CREATE SEQUENCE s
 SELECT nextval('s') IN (7, 8, 9) AS found, currval('s') FROM t
 
 SELECT nextval('s') IN (id, 7, id + 3, 8, id + 9) AS found, currval('s') FROM t
+
+CREATE TABLE words (nothing int)
+
+INSERT INTO words VALUES (1) RETURNING nothing
+
+UPDATE words SET nothing = 2 RETURNING NOTHING
+
+WITH gone AS (DELETE FROM words RETURNING nothing) SELECT * FROM gone
+
+DELETE FROM t RETURNING nothing

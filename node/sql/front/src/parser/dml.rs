@@ -145,14 +145,15 @@ impl Cursor<'_> {
         Ok(column)
     }
 
-    /// Parses an optional RETURNING. The list of `RETURNING NOTHING` is empty.
+    /// Parses an optional RETURNING. The list of `RETURNING NOTHING` is empty, except in
+    /// PostgreSQL's grammar, where that word names a column.
     fn returning(&mut self) -> Result<Option<Vec<SelectItem>>> {
         if !self.eat_word("RETURNING") {
             return Ok(None);
         }
         let is_last = matches!(self.peek_nth(1), Token::End | Token::RParen)
             || self.lexeme(1).is_any(&["ORDER", "LIMIT"]);
-        let is_empty = is_last && self.eat_word("NOTHING");
+        let is_empty = is_last && !self.is_postgres() && self.eat_word("NOTHING");
         Ok(Some(if is_empty { Vec::new() } else { self.select_items()? }))
     }
 }
