@@ -48,3 +48,14 @@ UPDATE words SET nothing = 2 RETURNING NOTHING
 WITH gone AS (DELETE FROM words RETURNING nothing) SELECT * FROM gone
 
 DELETE FROM t RETURNING nothing
+
+-- ILIKE matches the lower cases. The sign of the kelvin becomes `k`, but `ſ` and `ς` stay.
+CREATE TABLE letters (id int PRIMARY KEY, a text, b text)
+
+INSERT INTO letters VALUES (1, 'İ', 'i'), (2, 'ſ', 'S'), (3, 'ς', 'Σ'), (4, 'σ', 'Σ'), (5, chr(8490), 'k'), (6, 'ı', 'I'), (7, 'İ', '_'), (8, 'ẞ', 'ß'), (9, NULL, 'a')
+
+SELECT id, a ILIKE b AS plain, b NOT ILIKE a AS negated, a ~~* b AS op, a ILIKE ANY (ARRAY[b]) AS any_of, a ILIKE b ESCAPE 'X' AS escaped FROM letters ORDER BY id
+
+SELECT id FROM letters WHERE a ILIKE 'i%' ORDER BY id
+
+SELECT 'İ%' ILIKE 'iX%' ESCAPE 'X' AS a, 'x' ILIKE 'x' ESCAPE 'X' AS b, 'İ%' ILIKE 'i/%' ESCAPE '/' AS c, 'İ' ILIKE 'i' COLLATE "C" AS d, 'İ'::char(2) ILIKE 'i ' AS e

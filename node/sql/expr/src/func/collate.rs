@@ -10,6 +10,7 @@ use std::sync::{LazyLock, OnceLock};
 
 use crdb_regex::Locale as RegexLocale;
 use crdb_sql_catalog::collation;
+use crdb_value::system_names::DEFAULT_COLLATION;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 use icu_casemap::options::TitlecaseOptions;
 use icu_casemap::{CaseMapper, TitlecaseMapper};
@@ -20,7 +21,7 @@ use unicode_normalization::UnicodeNormalization;
 use unicode_segmentation::UnicodeSegmentation;
 
 use super::builtin::{Builtin, check_length, str_at};
-use super::op;
+use super::{op, unicode};
 use crate::regex::Search;
 use crate::{EvalCtx, like};
 
@@ -135,12 +136,16 @@ enum Case {
 }
 
 /// Converts the case of a string. The collations that compare by bytes know only ASCII's letters.
+/// The default one comes here only for ILIKE, and maps as `lower` does.
 fn in_case(case: Case, oid: u32, text: &str) -> Result<String> {
     let language = collation::is_language(oid).then(|| Language::of(oid)).transpose()?;
     Ok(match (case, language) {
         (Case::Lower, Some(it)) => CaseMapper::new().lowercase_to_string(text, &it.id).into_owned(),
         (Case::Upper, Some(it)) => CaseMapper::new().uppercase_to_string(text, &it.id).into_owned(),
         (Case::Title, Some(it)) => it.initcap(text),
+        (Case::Lower, None) if oid == DEFAULT_COLLATION => {
+            text.chars().map(unicode::lower).collect()
+        }
         (Case::Lower, None) => text.to_ascii_lowercase(),
         (Case::Upper, None) => text.to_ascii_uppercase(),
         (Case::Title, None) => {

@@ -21,7 +21,7 @@ fn upper(c: char) -> char {
 }
 
 /// Returns Unicode's simple lower case of a character.
-fn lower(c: char) -> char {
+pub(super) fn lower(c: char) -> char {
     c.to_lowercase().next().unwrap_or(c)
 }
 

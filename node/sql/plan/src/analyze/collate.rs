@@ -303,7 +303,23 @@ impl Analyzer<'_> {
             "~~" | "!~~" => return self.checked(operands.strings()).map(|_| None),
             _ => return self.determinate(operands.strings(), "regular expression").map(|_| None),
         };
-        Ok(self.case_collation(operands, "ILIKE")?.map(|oid| (exact, oid)))
+        Ok(self.ilike_collation(operands)?.map(|oid| (exact, oid)))
+    }
+
+    /// Returns the collation whose lower cases ILIKE matches, unless it uses case folding.
+    pub(super) fn ilike_collation(&self, operands: Operands) -> Result<Option<u32>> {
+        let default = self.has_postgres_overloads().then_some(DEFAULT_COLLATION);
+        Ok(self.case_collation(operands, "ILIKE")?.or(default))
+    }
+
+    /// Returns the lower case of a text. Under the default collation that is a plain call of
+    /// `lower`, which a scan program may contain.
+    pub(super) fn lower_case(&mut self, oid: u32, text: Raw) -> Result<Raw> {
+        if oid != DEFAULT_COLLATION {
+            return Ok(in_case(&LOWER, oid, text));
+        }
+        let call = self.call_function("lower", vec![Typed::new(text, SqlType::Text)])?;
+        Ok(self.fold(call).expr)
     }
 
     /// Whether the pattern operator `name` matches a regular expression under a collation of bytes.

@@ -9,6 +9,7 @@ use crdb_sql_expr::{Binding, CmpOp, FuncRef, semantics_of, srf_not_allowed};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
 use crdb_value::cast::{CastContext, check_int};
+use crdb_value::system_names::DEFAULT_COLLATION;
 use crdb_value::{
     Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, TypeSpec, bits, interval,
 };
@@ -50,7 +51,7 @@ impl Analyzer<'_> {
     }
 
     /// Folds a constant expression. See [`folded`].
-    fn fold(&mut self, typed: Typed) -> Typed {
+    pub(super) fn fold(&mut self, typed: Typed) -> Typed {
         let simple = matches!(
             typed.expr,
             Raw::Binary(..)
@@ -412,9 +413,19 @@ impl Analyzer<'_> {
             .into_iter()
             .map(|a| self.coerce_implicit(a, SqlType::Text))
             .collect::<Result<_>>()?;
+        // An escape character that has a case would not survive `lower`.
+        let has_plain_escape = matches!(args.last(), Some(Raw::Const(Datum::Text(it)))
+            if it.bytes().all(|byte| byte.is_ascii_punctuation()));
         let entry = match kind {
             ast::LikeKind::Like => &LIKE,
-            ast::LikeKind::ILike => match self.case_collation(operands, "ILIKE")? {
+            ast::LikeKind::ILike => match self.ilike_collation(operands)? {
+                Some(DEFAULT_COLLATION) if has_plain_escape => {
+                    for arg in args.iter_mut().take(2) {
+                        let text = std::mem::replace(arg, Raw::Const(Datum::Null));
+                        *arg = self.lower_case(DEFAULT_COLLATION, text)?;
+                    }
+                    &LIKE
+                }
                 Some(oid) => {
                     args.insert(1, Raw::Const(Datum::Oid(oid)));
                     &collate::ILIKE

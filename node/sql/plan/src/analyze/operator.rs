@@ -4,7 +4,7 @@
 //! release 0.1-10 first, by CockroachDB's rules.
 
 use crdb_sql_expr::FuncRef;
-use crdb_sql_expr::func::collate::{LOWER, MATCH_ASCII, has_classes};
+use crdb_sql_expr::func::collate::{MATCH_ASCII, has_classes};
 use crdb_sql_expr::func::operators::{self, ResolvedOperator};
 use crdb_sql_expr::func::overload::NoOverload;
 use crdb_sql_expr::func::syntax::{BIT_NOT, negation};
@@ -14,7 +14,6 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::collate::in_case;
 use super::comparison::no_operator;
 use super::expr::comparison;
 use super::operands::Operands;
@@ -187,7 +186,7 @@ impl Analyzer<'_> {
         };
         let mut lowered = |it: Typed| -> Result<Typed> {
             let text = self.coerce_implicit(it, SqlType::Text)?;
-            Ok(Typed::new(in_case(&LOWER, oid, text), SqlType::Text))
+            Ok(Typed::new(self.lower_case(oid, text)?, SqlType::Text))
         };
         let [text, pattern] = operands.map(Typed::clone);
         let (text, pattern) = (lowered(text.keeping_padding())?, lowered(pattern)?);
