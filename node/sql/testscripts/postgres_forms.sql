@@ -59,3 +59,29 @@ SELECT id, a ILIKE b AS plain, b NOT ILIKE a AS negated, a ~~* b AS op, a ILIKE 
 SELECT id FROM letters WHERE a ILIKE 'i%' ORDER BY id
 
 SELECT 'İ%' ILIKE 'iX%' ESCAPE 'X' AS a, 'x' ILIKE 'x' ESCAPE 'X' AS b, 'İ%' ILIKE 'i/%' ESCAPE '/' AS c, 'İ' ILIKE 'i' COLLATE "C" AS d, 'İ'::char(2) ILIKE 'i ' AS e
+
+-- A field that does not exist may be a function. A column comes first.
+CREATE TABLE p (p int, concat text)
+
+INSERT INTO p VALUES (-1, 'own')
+
+SELECT p.to_jsonb, public.p.row_to_json, p.concat, p.num_nulls FROM p
+
+SELECT (q).row_to_json, (q.*).to_jsonb, (p).abs, (concat).length, (SELECT q.to_json) FROM p AS q
+
+SELECT p.count, p.jsonb_agg FROM p
+
+SELECT g.abs FROM generate_series(-1, 0) AS g
+
+SELECT p.name FROM p
+
+SELECT (q).length FROM p AS q
+
+SELECT (p).length FROM p
+
+SELECT to_jsonb FROM p
+
+-- PostgreSQL accepts these two.
+SELECT (p + 1).abs FROM p
+
+CREATE VIEW documents AS SELECT p.to_jsonb FROM p

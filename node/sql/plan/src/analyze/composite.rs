@@ -191,9 +191,17 @@ impl Analyzer<'_> {
             return Ok(record);
         }
         self.bind(|it| it.field_names.extend([name.value.clone()]));
-        let fields = self.selectable_fields(record)?;
-        let found = fields.into_iter().find(|(field, _)| *field == name.value);
-        found.map(|(_, value)| value).ok_or_else(|| {
+        let ty = record.ty();
+        let fields = match self.selectable_fields(record) {
+            Err(error) if !ty.is_row() => {
+                return self.field_as_call(scope, (e, ty), name, clause)?.ok_or(error);
+            }
+            fields => fields?,
+        };
+        if let Some((_, value)) = fields.into_iter().find(|(field, _)| *field == name.value) {
+            return Ok(value);
+        }
+        self.field_as_call(scope, (e, ty), name, clause)?.ok_or_else(|| {
             let message =
                 format!("could not identify column \"{}\" in record data type", name.value);
             SqlError::new(SqlState::UNDEFINED_COLUMN, message).with_position(name.pos.0)

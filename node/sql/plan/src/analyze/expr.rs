@@ -77,7 +77,7 @@ impl Analyzer<'_> {
                 self.bind(|it| it.add_literal(&typed.expr, *pos));
                 Ok(typed)
             }
-            ast::Expr::Column(reference) => self.column_or_function(scope, reference),
+            ast::Expr::Column(reference) => self.column_or_function(scope, reference, clause),
             ast::Expr::Placeholder(number, pos) => self.param(*number, *pos),
             ast::Expr::Default(pos) => {
                 Err(SqlError::syntax("DEFAULT is not allowed in this context").with_position(pos.0))
@@ -283,6 +283,7 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         reference: &ast::ColumnRef,
+        clause: Clause,
     ) -> Result<Typed> {
         let column = self.resolve_column(scope, reference);
         // `current_schema` is the only function without parentheses that parses as a column.
@@ -298,7 +299,10 @@ impl Analyzer<'_> {
             Err(error) if error.code == SqlState::UNDEFINED_COLUMN => {
                 let is_system = self.dialect.rules().has_version_15_catalogs
                     && ["ctid", "tableoid", "xmin", "xmax", "cmin", "cmax"].contains(&&**name);
-                self.whole_row(scope, &reference.parts)?.ok_or_else(|| match is_system {
+                if let Some(row) = self.whole_row(scope, &reference.parts)? {
+                    return Ok(row);
+                }
+                self.column_as_call(scope, reference, clause)?.ok_or_else(|| match is_system {
                     true => SqlError::unsupported(format!("the system column {name}"))
                         .with_position(reference.pos().0),
                     false => error,

@@ -31,6 +31,7 @@ mod enums;
 mod explain;
 mod expr;
 mod extract;
+mod field_calls;
 mod frame;
 mod from;
 mod group;
