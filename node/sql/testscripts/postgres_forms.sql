@@ -85,3 +85,20 @@ SELECT to_jsonb FROM p
 SELECT (p + 1).abs FROM p
 
 CREATE VIEW documents AS SELECT p.to_jsonb FROM p
+
+-- A definition may name its columns with their schema.
+CREATE TABLE u (id int CHECK (public.u.id > 0))
+
+CREATE UNIQUE INDEX halves ON u ((public.u.id / 2)) WHERE public.u.id > 3
+
+ALTER TABLE u ADD CHECK (public.u.nope > 0)
+
+ALTER TABLE u RENAME TO w
+
+INSERT INTO w VALUES (0)
+
+INSERT INTO w VALUES (2), (3), (4)
+
+INSERT INTO w VALUES (5)
+
+SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'w'::regclass AND contype = 'c'

@@ -16,7 +16,7 @@ use super::dialect::with_mark;
 use super::enums::with_qualified_types;
 use super::index::{add_index, parse_stored};
 use super::mutability::is_mutable;
-use super::names::{column_id, display_name, generated_name, object_name};
+use super::names::{column_id, display_name, generated_name, object_name, without_schemas};
 use super::raw::{Unplanned, lower};
 use super::scope::stored_scope;
 use super::time_literals::with_fixed_times;
@@ -79,6 +79,7 @@ pub fn add_constraint(
         }
         ast::TableConstraint::Check { name, expr, .. } => {
             let row = (stored_scope(&Arc::new(table.clone())), TypeSpec::plain(SqlType::Bool));
+            let expr = &without_schemas(info, catalog, table, expr);
             let expr = &with_fixed_times(info, catalog, row, expr)?;
             let expr = &with_mark(info, with_qualified_types(info, catalog, table.database, expr)?);
             let condition = Analyzer::new(info, catalog, Vec::new()).check_condition(

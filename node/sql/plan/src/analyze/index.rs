@@ -25,7 +25,7 @@ use super::enums::with_qualified_types;
 use super::mutability::{
     has_postgres_markings, is_marked_mutable, is_mutable, unmarked_mutability_error,
 };
-use super::names::{column_id, generated_name};
+use super::names::{column_id, generated_name, without_schemas};
 use super::raw::{Raw, Typed, lower};
 use super::scope::{Clause, stored_scope};
 use crate::logical::scalar::is_relative_time;
@@ -459,6 +459,7 @@ pub fn add_index(
         (Analyzer::new(info, catalog, Vec::new()), Arc::new(table.clone()));
     let mut def = def.clone();
     for e in def.columns.iter_mut().map(|it| &mut it.expr).chain(&mut def.predicate) {
+        *e = without_schemas(info, catalog, table, e);
         *e = with_mark(info, with_qualified_types(info, catalog, table.database, e)?);
     }
     let max = info.limits.index_columns;

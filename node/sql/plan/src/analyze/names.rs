@@ -292,6 +292,35 @@ pub(super) fn column_id(table: &TableDesc, name: &ast::Ident, role: &str) -> Res
     })
 }
 
+/// Returns an expression over the row of `table` without the qualifiers of its columns that name a
+/// schema, if the dialect allows those. A stored expression does not know where its table is.
+pub(super) fn without_schemas(
+    info: AnalysisContext<'_>,
+    catalog: &CatalogData,
+    table: &TableDesc,
+    e: &ast::Expr,
+) -> ast::Expr {
+    let mut e = e.clone();
+    if !info.env.dialect.rules().has_postgres_overloads {
+        return e;
+    }
+    let is_own_database = |name: &ast::Ident| {
+        catalog.database(name.as_str()).is_some_and(|it| it.id == table.database)
+    };
+    e.visit(&mut |part: &mut ast::Expr| {
+        if let ast::Expr::Column(column) = part
+            && let [database @ .., schema, name] = column.qualifier()
+            && database.iter().all(is_own_database)
+            && schema.as_str() == info.env.path.schema_alias(catalog, table.schema)
+            && name.value == table.name
+            && table.column_index(column.column().as_str()).is_some()
+        {
+            column.parts = vec![column.column().clone()];
+        }
+    });
+    e
+}
+
 /// Resolves a column that a key names.
 pub(super) fn key_column(
     columns: &[crdb_sql_catalog::ColumnDesc],
