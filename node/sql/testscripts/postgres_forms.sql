@@ -102,3 +102,10 @@ INSERT INTO w VALUES (2), (3), (4)
 INSERT INTO w VALUES (5)
 
 SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'w'::regclass AND contype = 'c'
+
+-- The built-in types are only in `pg_catalog`.
+SELECT 1::public.int4
+
+CREATE TABLE misplaced (a public.text[])
+
+SELECT 1::pg_catalog.int4

@@ -45,6 +45,8 @@ pub(super) fn type_spec(
         )
         .with_position(name.pos.0)
     };
+    let is_elsewhere =
+        matches!(name.name.parts.as_slice(), [.., schema, _] if schema.value != "pg_catalog");
     let ty = match (user, last.as_str()) {
         (Some(ty), _) => ty,
         (_, known) if MISSING_TYPES.split(' ').any(|it| it == known) => {
@@ -52,6 +54,7 @@ pub(super) fn type_spec(
                 .with_position(name.pos.0)
                 .with_hint("Store such values as STRING or BYTES for now."));
         }
+        _ if is_elsewhere && dialect.rules().has_postgres_overloads => return Err(unknown()),
         (_, "int" | "integer" | "serial") if dialect.rules().has_four_byte_int => SqlType::Int4,
         _ if dialect.rules().has_json_type => built_in_type(last).ok_or_else(unknown)?,
         _ => built_in_type(last).ok_or_else(unknown)?.json_as_jsonb(),
