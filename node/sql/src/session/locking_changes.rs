@@ -1,10 +1,13 @@
-//! The schema changes that lock their table even outside a transaction, as in PostgreSQL.
+//! The schema changes that lock their relation even outside a transaction, as in PostgreSQL.
 //!
 //! Online, they would take effect before the open transactions have ended. None of them reads rows,
 //! so the lock is short once it is granted. But an ALTER TABLE is atomic, so its other actions run
 //! under the lock too, even those that read or rewrite the table.
 
-use crdb_sqlfront::ast::{AlterTableAction as Action, ColumnChange, RelationChange, Statement};
+use crdb_sqlfront::ast::{
+    AlterTableAction as Action, ColumnChange, DropBehavior, RelationChange, Statement,
+    TypeStatement, ViewStatement,
+};
 
 use super::Session;
 
@@ -15,14 +18,37 @@ fn is_fence(action: &Action) -> bool {
         Action::RenameColumn(..) | Action::AddConstraint { not_valid: true, .. } => true,
         Action::AlterColumn(_, change) => matches!(
             **change,
-            ColumnChange::SetDefault(_) | ColumnChange::DropDefault | ColumnChange::AddIdentity(_)
+            ColumnChange::SetDefault(_)
+                | ColumnChange::DropDefault
+                | ColumnChange::AddIdentity(_)
+                | ColumnChange::SetIdentity { .. }
+                | ColumnChange::DropIdentity { .. }
+                | ColumnChange::DropExpression { .. }
         ),
         _ => false,
     }
 }
 
-fn is_drop(action: &Action) -> bool {
-    matches!(action, Action::DropColumn { .. } | Action::DropConstraint { .. })
+/// Whether an action that runs online takes effect before `lock_timeout` can stop it.
+fn outruns_timeout(action: &Action) -> bool {
+    match action {
+        Action::DropColumn { .. }
+        | Action::DropConstraint { .. }
+        | Action::RenameConstraint(..) => true,
+        Action::AlterColumn(_, change) => matches!(**change, ColumnChange::DropNotNull),
+        _ => false,
+    }
+}
+
+/// Whether a statement can change a view that an open transaction has read.
+fn changes_view(statement: &ViewStatement) -> bool {
+    match statement {
+        ViewStatement::Create(create) => create.or_replace,
+        ViewStatement::Alter { .. }
+        | ViewStatement::AlterMaterialized { .. }
+        | ViewStatement::Drop { .. } => true,
+        ViewStatement::CreateMaterialized { .. } | ViewStatement::Refresh(_) => false,
+    }
 }
 
 impl Session {
@@ -32,12 +58,18 @@ impl Session {
         let has_timeout = !self.lock_timeout.is_zero();
         let locks = match statement {
             Statement::AlterRelation(alter) => matches!(alter.change, RelationChange::Rename(_)),
-            Statement::SetSchema(_) => true,
+            Statement::SetSchema(_) | Statement::DropSequence(_) | Statement::Policy(_) => true,
+            Statement::View(view) => changes_view(view),
+            Statement::Type(ty) => {
+                matches!(**ty, TypeStatement::Drop { behavior: DropBehavior::Cascade, .. })
+            }
             Statement::AlterTable(alter) => {
-                alter.actions.iter().any(|it| is_fence(it) || has_timeout && is_drop(it))
+                alter.actions.iter().any(|it| is_fence(it) || has_timeout && outruns_timeout(it))
             }
             Statement::DropIndex(drop) => has_timeout && !drop.concurrently,
-            Statement::DropTable(_) => has_timeout,
+            Statement::DropTable(_) | Statement::AlterSequence(_) => has_timeout,
+            // It takes a lock for each object, which is much slower than the online drop.
+            Statement::DropSchema(drop) => has_timeout && drop.behavior == DropBehavior::Cascade,
             _ => false,
         };
         locks && self.txn.is_none() && self.info.env.dialect.rules().has_postgres_locks

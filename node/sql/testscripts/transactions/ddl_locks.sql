@@ -136,3 +136,41 @@ b> ALTER TABLE old_ledger DROP w, ADD x INT DEFAULT 7
 a> TABLE old_ledger
 b> RESET lock_timeout
 b> DROP TABLE old_ledger
+
+-- Changes of views, sequences, types, policies and schemas have no effect after a timeout either.
+b> CREATE SCHEMA s
+b> CREATE SEQUENCE ids
+b> CREATE TABLE s.items (id INT DEFAULT nextval('ids'), v INT NOT NULL)
+b> CREATE TYPE mood AS ENUM ('ok')
+b> CREATE VIEW shown AS SELECT 'ok'::mood::text AS m
+b> CREATE MATERIALIZED VIEW kept AS SELECT 1 AS n
+a> BEGIN
+a> INSERT INTO s.items (v) VALUES (1)
+a> SELECT * FROM shown, kept
+b> SET lock_timeout = '10ms'
+b> DROP SCHEMA s CASCADE
+b> DROP SEQUENCE ids CASCADE
+b> ALTER SEQUENCE ids RESTART 7
+b> CREATE OR REPLACE VIEW shown AS SELECT 'new' AS m
+b> ALTER VIEW shown RENAME TO hidden
+b> DROP VIEW shown
+b> DROP TYPE mood CASCADE
+b> ALTER MATERIALIZED VIEW kept RENAME TO lost
+b> DROP MATERIALIZED VIEW kept
+b> CREATE POLICY nothing_shown ON s.items USING (false)
+b> ALTER TABLE s.items ENABLE ROW LEVEL SECURITY
+b> ALTER TABLE s.items ALTER v DROP NOT NULL
+b> RESET lock_timeout
+
+-- Without a timeout they wait, and the open transaction keeps its view and its default.
+b& CREATE OR REPLACE VIEW shown AS SELECT 'new' AS m
+a> SELECT * FROM shown, kept
+a> COMMIT
+b.
+a> BEGIN
+a> INSERT INTO s.items (v) VALUES (2)
+b& DROP SEQUENCE ids CASCADE
+a> INSERT INTO s.items (v) VALUES (3)
+a> COMMIT
+b.
+a> SELECT count(id) FROM s.items
