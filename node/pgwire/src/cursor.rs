@@ -76,14 +76,16 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
 
     /// Turns a portal into a cursor. With `reads`, its statement runs first if it has not yet.
     async fn hand_over(&mut self, name: &str, portal: Portal, reads: bool) -> WorkerResult {
-        let Portal { prepared, params, formats, state, sent } = portal;
+        let Portal { prepared, params, formats, state, sent, mut savepoints } = portal;
         let Some(prepared) = prepared.filter(|it| it.columns.is_some() || !reads) else {
             let message = format!("portal \"{name}\" cannot be run");
             return Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message).into());
         };
         let (PendingRows { buffered, rest, .. }, rights) = match state {
             PortalState::Bound if reads => {
-                (self.run_prepared(&prepared, &params, false).await?.1, None)
+                let (_, rows) = self.run_prepared(&prepared, &params, false).await?;
+                savepoints = savepoints.max(self.session.result_savepoints());
+                (rows, None)
             }
             PortalState::Suspended(part) if reads => (part.1, Some(part.2)),
             _ => (PendingRows::from_rows(Vec::new()), None),
@@ -91,8 +93,15 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let rights = rights.unwrap_or_else(|| self.session.result_rights(&prepared));
         let width = prepared.columns.as_deref().map_or(0, <[_]>::len);
         let binary_columns = (0..width).map(|at| formats.is_binary(at)).collect();
-        let portal =
-            PortalRows { prepared, binary_columns, sent, rows: buffered.collect(), rest, rights };
+        let portal = PortalRows {
+            prepared,
+            binary_columns,
+            sent,
+            rows: buffered.collect(),
+            rest,
+            rights,
+            savepoints,
+        };
         self.interrupts.flag.reset();
         let flag = self.interrupts.flag.clone();
         self.interrupts.run(self.session.adopt_portal(name, portal, &flag)).await

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crdb_sql::{Datum, ExecResult, FormatSettings, Prepared, SqlError, SqlState, SqlType};
+use crdb_sql::{
+    Datum, ExecResult, FormatSettings, Prepared, SqlError, SqlState, SqlType, TransactionStatus,
+};
 use crdb_sqlfront::ast;
 use tokio::io::AsyncWrite;
 
@@ -78,7 +80,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         self.revalidate(prepared.as_ref()).await?;
         let columns = prepared.as_ref().and_then(|prepared| prepared.columns.as_deref());
         let formats = result_formats(&bind.result_formats, columns.map_or(0, <[_]>::len))?;
-        let portal = Portal { prepared, params, formats, state: PortalState::Bound, sent: 0 };
+        let (state, savepoints) = (PortalState::Bound, self.session.savepoint_count());
+        let portal = Portal { prepared, params, formats, state, sent: 0, savepoints };
         self.portals.insert(bind.portal, portal);
         self.output.bind_complete();
         Ok(())
@@ -155,6 +158,13 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         last: bool,
         inbox: &Inbox,
     ) -> WorkerResult {
+        // The failure may have undone the rows that a portal has buffered. The portal stays open,
+        // because it may precede the savepoint that the client returns to.
+        if self.session.status() == TransactionStatus::Failed
+            && let Some(prepared) = self.portals.get(name).and_then(|it| it.prepared.as_ref())
+        {
+            self.session.check_usable(&prepared.parsed.statement)?;
+        }
         let Some(mut portal) = self.portals.remove(name) else {
             return Box::pin(self.execute_cursor(name, max_rows)).await;
         };
@@ -163,7 +173,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             self.portals.insert(name.to_owned(), portal);
             return Ok(());
         };
-        let mut rights = None;
+        let (is_first, mut rights) = (matches!(portal.state, PortalState::Bound), None);
         let (result, mut rows) = match std::mem::replace(&mut portal.state, PortalState::Done) {
             PortalState::Suspended(part) => {
                 self.interrupts.flag.reset();
@@ -192,6 +202,9 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         };
         if self.send_part(&result, &mut rows, max_rows, &mut portal).await? {
             let rights = rights.unwrap_or_else(|| self.session.result_rights(&prepared));
+            if is_first {
+                portal.savepoints = portal.savepoints.max(self.session.result_savepoints());
+            }
             portal.state = PortalState::Suspended(Box::new((result, rows, rights)));
         }
         self.portals.insert(name.to_owned(), portal);

@@ -23,6 +23,9 @@ pub(crate) struct Portal {
     pub(crate) state: PortalState,
     /// The number of rows that it has returned.
     pub(crate) sent: u64,
+    /// The number of savepoints that precede its Bind, or the changes that its rows may show. A
+    /// rollback to one of them closes it.
+    pub(crate) savepoints: usize,
 }
 
 /// The execution state of a portal.

@@ -295,6 +295,12 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         match effect {
             Effect::None => {}
             Effect::ClosePortals => self.portals.clear(),
+            Effect::RollBackPortals(count) => self.portals.retain(|_, it| it.savepoints < *count),
+            Effect::ReleasePortals(count) => {
+                for portal in self.portals.values_mut() {
+                    portal.savepoints = portal.savepoints.min(*count);
+                }
+            }
         }
     }
 }

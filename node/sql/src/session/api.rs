@@ -82,8 +82,12 @@ pub enum Effect {
     /// Nothing.
     #[default]
     None,
-    /// Close all portals (CLOSE ALL and DISCARD ALL).
+    /// Close all portals (CLOSE ALL, DISCARD ALL, and the end of a transaction).
     ClosePortals,
+    /// Close the portals that follow at least this number of savepoints (ROLLBACK TO).
+    RollBackPortals(usize),
+    /// Record that portals follow at most this number of savepoints (RELEASE).
+    ReleasePortals(usize),
 }
 
 /// The outcome of a statement.

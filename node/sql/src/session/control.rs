@@ -12,7 +12,7 @@ use super::txn::{
     LogLimits, LogStep, Modes, OpenTxn, RESTART_SAVEPOINT, is_retryable, no_transaction,
 };
 use super::variable_scope::ScopeEnd;
-use super::{CancelFlag, ExecResult, Notice, Session, Severity};
+use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity};
 
 fn tagged(tag: &str) -> ExecResult {
     ExecResult { tag: tag.to_owned(), ..ExecResult::default() }
@@ -53,7 +53,7 @@ fn ends_transaction(statement: &Statement) -> bool {
 impl Session {
     /// Fails if the transaction is aborted or already committed, and `statement` is not allowed in
     /// that state.
-    pub(super) fn check_usable(&self, statement: &Statement) -> Result<()> {
+    pub fn check_usable(&self, statement: &Statement) -> Result<()> {
         let Some(open) = &self.txn else { return Ok(()) };
         if ends_transaction(statement) {
             return Ok(());
@@ -195,6 +195,9 @@ impl Session {
                 }
             }
         };
+        // Committed rows stay valid, so a dialect may keep their portals open.
+        let closes = failed || self.info.env.dialect.rules().has_postgres_restrictions;
+        result.effect = if closes { Effect::ClosePortals } else { Effect::ReleasePortals(0) };
         result.parameters.extend(self.end_variable_scope(ScopeEnd::Commit));
         if !explicit {
             let message = "there is no transaction in progress";
@@ -220,7 +223,8 @@ impl Session {
         }
         let mut parameters = self.rollback_open().await;
         parameters.extend(self.end_variable_scope(ScopeEnd::Rollback));
-        let mut result = ExecResult { parameters, ..tagged("ROLLBACK") };
+        let mut result =
+            ExecResult { parameters, effect: Effect::ClosePortals, ..tagged("ROLLBACK") };
         if !explicit {
             let message = "there is no transaction in progress";
             result.notices.push(warning(SqlState::NO_ACTIVE_TRANSACTION, message));
@@ -352,7 +356,7 @@ impl Session {
             self.cursors.release(at);
             self.info.effects.locks.set_savepoints(at);
         }
-        Ok(tagged("RELEASE"))
+        Ok(ExecResult { effect: Effect::ReleasePortals(at), ..tagged("RELEASE") })
     }
 
     async fn rollback_to(&mut self, name: &str, cancel: &CancelFlag) -> Result<ExecResult> {
@@ -394,7 +398,7 @@ impl Session {
         self.info.effects.locks.release_unused().await;
         self.open_transaction()?.failed = false;
         let parameters = self.restore(vars);
-        Ok(ExecResult { parameters, ..tagged("ROLLBACK") })
+        Ok(ExecResult { parameters, effect: Effect::RollBackPortals(at + 1), ..tagged("ROLLBACK") })
     }
 
     /// Restores all variables, and returns the changed ones to report to the client.

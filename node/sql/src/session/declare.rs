@@ -16,6 +16,7 @@ use super::cursors::{OpenCursor, undefined_cursor};
 use super::prepare::{check_columns, text_of};
 use super::result_rights::ResultRights;
 use super::results::RowSource;
+use super::txn::OpenTxn;
 use super::{CancelFlag, Effect, ExecResult, Execution, RemainingRows, Session};
 
 /// A portal of the protocol whose statement has run.
@@ -33,6 +34,8 @@ pub struct PortalRows {
     pub rest: Option<RemainingRows>,
     /// The privileges that the rows need.
     pub rights: ResultRights,
+    /// The number of savepoints that precede the portal.
+    pub savepoints: usize,
 }
 
 impl Session {
@@ -219,6 +222,19 @@ impl Session {
         cursor.map_or_else(|| ResultRights::new(prepared, &self.info), |it| it.rights.clone())
     }
 
+    /// Returns the number of savepoints of the open transaction.
+    #[must_use]
+    pub fn savepoint_count(&self) -> usize {
+        self.txn.as_ref().map_or(0, |open| open.savepoints.len())
+    }
+
+    /// Returns the number of savepoints, from the oldest, to which a rollback may invalidate the
+    /// result of the statement that has just run.
+    #[must_use]
+    pub fn result_savepoints(&self) -> usize {
+        self.txn.as_ref().map_or(0, OpenTxn::savepoints_before_changes)
+    }
+
     /// Checks that the client may read more rows of a suspended portal. An error fails the
     /// transaction.
     pub async fn check_portal(&mut self, prepared: &Prepared, rights: &ResultRights) -> Result<()> {
@@ -241,7 +257,7 @@ impl Session {
         if self.txn.is_none() {
             self.open(self.default_modes(), false);
         }
-        let PortalRows { prepared, binary_columns, sent, rows, rest, rights } = portal;
+        let PortalRows { prepared, binary_columns, sent, rows, rest, rights, savepoints } = portal;
         let desc = CursorDesc {
             name: name.to_owned(),
             statement: prepared.parsed.text.clone(),
@@ -252,7 +268,10 @@ impl Session {
             is_scrollable: false,
             micros: self.now_micros(),
         };
-        self.add_cursor((desc, rights), sent, rows, rest, cancel).await
+        self.add_cursor((desc, rights), sent, rows, rest, cancel).await?;
+        let savepoints = savepoints.min(self.savepoint_count());
+        self.cursors.get(name)?.savepoints = Some(savepoints);
+        Ok(())
     }
 }
 

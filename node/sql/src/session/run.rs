@@ -160,6 +160,9 @@ impl Session {
         let lock_timeout = self.write_lock_timeout();
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
         open.used = true;
+        if !reads || plan.tables.has_nested {
+            open.record_write();
+        }
         let (read_only, committed) =
             (open.modes.read_only, open.modes.isolation == Isolation::ReadCommitted);
         // In PostgreSQL the first query takes the snapshot, whether or not it reads a table.

@@ -119,6 +119,8 @@ pub(super) struct Savepoint {
     staged: Option<Arc<Staged>>,
     /// Whether the transaction could write. A later READ ONLY ends with the savepoint.
     was_writable: bool,
+    /// Whether a later statement may have written rows.
+    precedes_writes: bool,
 }
 
 /// An entry of the replay log.
@@ -428,13 +430,40 @@ impl OpenTxn {
         let id = Some(self.txn(client).savepoint());
         let staged = self.schema.as_ref().map(|it| Arc::clone(it.state.lock().staged()));
         let was_writable = !self.modes.read_only;
-        self.savepoints.push(Savepoint { name: name.to_owned(), id, vars, staged, was_writable });
+        let (name, precedes_writes) = (name.to_owned(), false);
+        self.savepoints.push(Savepoint { name, id, vars, staged, was_writable, precedes_writes });
     }
 
     /// Adds the restart savepoint, which needs no KV savepoint.
     pub(super) fn restart_savepoint(&mut self, vars: Vars) {
         let name = RESTART_SAVEPOINT.to_owned();
-        self.savepoints.push(Savepoint { name, id: None, vars, staged: None, was_writable: false });
+        self.savepoints.push(Savepoint {
+            name,
+            id: None,
+            vars,
+            staged: None,
+            was_writable: false,
+            precedes_writes: false,
+        });
+    }
+
+    /// Records that a statement may write rows.
+    pub(super) fn record_write(&mut self) {
+        let unmarked = self.savepoints.iter_mut().rev().take_while(|it| !it.precedes_writes);
+        unmarked.for_each(|it| it.precedes_writes = true);
+    }
+
+    /// Returns the number of savepoints, from the oldest, to which a rollback may change what a
+    /// query sees now.
+    pub(super) fn savepoints_before_changes(&self) -> usize {
+        let staged = self.schema.as_ref().map(|it| Arc::clone(it.state.lock().staged()));
+        let undoes = |it: &Savepoint| {
+            // The restart savepoint also gives up the snapshot.
+            it.id.is_none()
+                || it.precedes_writes
+                || it.staged.as_ref().map(Arc::as_ptr) != staged.as_ref().map(Arc::as_ptr)
+        };
+        self.savepoints.iter().rposition(undoes).map_or(0, |at| at + 1)
     }
 
     /// Ends a READ ONLY that was set after the savepoint `at`.
@@ -478,6 +507,9 @@ impl OpenTxn {
         }
         self.restore_access_mode(at);
         self.savepoints.truncate(at + 1);
+        if let Some(savepoint) = self.savepoints.last_mut() {
+            savepoint.precedes_writes = false;
+        }
         if let Some(schema) = &self.schema {
             Box::pin(TxnChanger::of(schema).remove_released_locks()).await;
         }
