@@ -363,6 +363,14 @@ ALTER DOMAIN other.tiny SET NOT NULL
 
 SELECT '{}'::pair[]
 
+SELECT ARRAY['{1,2}'::pair]
+
+SELECT ARRAY['{1,2}'::pair]::text[]
+
+SELECT ARRAY(SELECT '{1,2}'::pair)
+
+SELECT ARRAY['{1,2}'::pair, '{3,4}'::int[]]::text AS mixed, array_agg('{1,2}'::pair)::text AS aggregated
+
 PREPARE declared (code) AS SELECT $1
 
 CREATE SEQUENCE numbers

@@ -37,6 +37,7 @@ fn not_array_error(ty: SqlType, pos: ast::Pos) -> SqlError {
 impl Analyzer<'_> {
     /// Analyzes `ARRAY[items]`. Items that are arrays give it a further dimension.
     pub(super) fn array(&mut self, items: Vec<Typed>, pos: ast::Pos) -> Result<Typed> {
+        self.check_array_items(items.iter().map(|it| it.spec))?;
         let types: Vec<SqlType> = items.iter().map(Typed::ty).collect();
         let elem = common_type("ARRAY", &types, self.semantics())?;
         let shared = self.common_spec(elem, &Vec::from_iter(items.iter().map(|it| it.spec)));
@@ -74,6 +75,7 @@ impl Analyzer<'_> {
         };
         let items: Vec<Typed> =
             crdb_value::stack::maybe_grow(|| items.iter().map(item).collect::<Result<_>>())?;
+        self.check_array_items(items.iter().map(|it| it.spec))?;
         let is_nested = items.iter().any(|it| matches!(it.ty(), SqlType::Array(_)));
         let ty = TypeSpec::plain(if is_nested { array } else { array.element() });
         let items = items

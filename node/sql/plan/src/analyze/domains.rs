@@ -74,6 +74,19 @@ pub(super) fn without_check(e: Raw) -> Raw {
 }
 
 impl Analyzer<'_> {
+    /// Fails if an array constructor has elements of a domain over an array. PostgreSQL gives them
+    /// no further dimension, unless a plain array is among them.
+    pub(super) fn check_array_items(&self, items: impl Iterator<Item = TypeSpec>) -> Result<()> {
+        let mut arrays = items.filter(|it| matches!(it.ty, SqlType::Array(_))).peekable();
+        if self.has_postgres_overloads()
+            && arrays.peek().is_some()
+            && arrays.all(|it| it.domain != 0 && !it.is_array_of_domain())
+        {
+            return Err(SqlError::unsupported("an array of a domain over an array"));
+        }
+        Ok(())
+    }
+
     /// Returns the domain that all typed arrays and elements have in a call such as `array_append`,
     /// and the array of that domain.
     pub(super) fn shared_domain(&self, entry: &Builtin, args: &[Typed]) -> Option<[TypeSpec; 2]> {

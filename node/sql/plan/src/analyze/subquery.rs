@@ -147,6 +147,7 @@ impl Analyzer<'_> {
             ast::Expr::ArraySubquery(query, pos) => {
                 let nested = self.nested(scope, query, clause)?;
                 let (elem, collation) = (single_column(&nested, *pos)?, nested.collation());
+                self.check_array_items(nested.relation.columns.iter().map(Column::spec))?;
                 let rows = self.wrap(nested, SubqueryKind::Array(elem), Vec::new());
                 if let Some(array) = elem.array_of() {
                     return Ok(Typed { collation, ..Typed::new(rows, array) });
