@@ -47,6 +47,32 @@ SELECT id FROM public.users WHERE id IN (SELECT public.users.id FROM auth.users 
 
 ((SELECT id FROM users LIMIT 2)) LIMIT 1
 
+CREATE SCHEMA nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn
+
+CREATE SEQUENCE nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn.nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn
+
+SELECT nextval('nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn.nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn') AS n, to_regnamespace('nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn') IS NOT NULL AS found
+
+SELECT length(set_config('search_path', 'nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn', false)) > 0 AS done
+
+SELECT to_regclass('nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn') IS NOT NULL AS found
+
+RESET search_path
+
+CREATE SEQUENCE é START 100
+
+SELECT to_regclass('É') IS NULL AS missing
+
+CREATE SEQUENCE É
+
+CREATE TABLE drawn (n int8 DEFAULT nextval('É') + nextval('é'))
+
+INSERT INTO drawn DEFAULT VALUES RETURNING n
+
+ALTER SEQUENCE É RENAME TO capital
+
+INSERT INTO drawn DEFAULT VALUES RETURNING n
+
 -- A released dialect follows the schema too, unless no table has it.
 SET dialect = cockroachdb
 

@@ -19,6 +19,12 @@ pub fn split(e: &Expr) -> (Option<Dialect>, &Expr) {
     (None, e)
 }
 
+/// Returns the dialect that a stored expression is marked with, or else a released one.
+pub fn dialect_of(stored: &str) -> Dialect {
+    let parsed = stored.contains(CRDB_INTERNAL).then(|| crdb_sqlfront::parse_expression(stored));
+    parsed.and_then(|e| split(&e.ok()?).0).unwrap_or(Dialect::CockroachDb)
+}
+
 /// Marks an expression with a dialect, if there is one.
 pub fn marked(e: Expr, dialect: Option<Dialect>) -> Expr {
     let Some(dialect) = dialect else { return e };

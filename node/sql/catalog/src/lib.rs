@@ -91,7 +91,7 @@ pub use plan_needs::{PlanNeeds, RunAs, VirtualVisibility};
 pub use region_zones::REGION;
 pub use relation::{
     NewTable, TableName, VirtualDesc, default_oid, dependents_error, duplicate_relation, index_oid,
-    split_relation_name, table_of_default, undefined_table,
+    relation_name_readings, split_relation_name, table_of_default, truncated_name, undefined_table,
 };
 pub use remap::IdMap;
 pub use reserved_names::Reservation;

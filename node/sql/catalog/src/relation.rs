@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use crdb_settings::Dialect;
+use crdb_sqlfront::NAME_BYTES_MAX;
 use crdb_value::{SqlError, SqlState, SqlType};
 
 use super::comment::NamedComment;
@@ -59,12 +61,32 @@ pub fn duplicate_relation(name: &str) -> SqlError {
 }
 
 /// Splits the text form of a `regclass` into its unquoted parts.
-pub fn split_relation_name(name: &str) -> Vec<String> {
-    split_names(name, '.')
+pub fn split_relation_name(name: &str, dialect: Dialect) -> Vec<String> {
+    split_names(name, '.', dialect)
 }
 
-/// Splits a list of identifiers, and unquotes or folds each.
-pub(super) fn split_names(list: &str, separator: char) -> Vec<String> {
+/// Lists the names that the text form of a `regclass` may stand for, the best first. The released
+/// dialects generate names that are longer than an identifier, and those must stay reachable.
+pub fn relation_name_readings(name: &str, dialect: Dialect) -> Vec<Vec<String>> {
+    let mut readings = vec![split_untruncated(name, '.', dialect), split_names(name, '.', dialect)];
+    readings.dedup();
+    readings
+}
+
+/// Truncates a name from a string like an identifier, if the dialect does.
+pub fn truncated_name(name: &str, dialect: Dialect) -> &str {
+    let end = name.floor_char_boundary(NAME_BYTES_MAX);
+    name.get(..end).filter(|_| dialect.rules().has_postgres_grammar).unwrap_or(name)
+}
+
+/// Splits a list of identifiers, and unquotes or folds, and truncates each.
+pub(super) fn split_names(list: &str, separator: char, dialect: Dialect) -> Vec<String> {
+    let names = split_untruncated(list, separator, dialect);
+    names.iter().map(|name| truncated_name(name, dialect).to_owned()).collect()
+}
+
+fn split_untruncated(list: &str, separator: char, dialect: Dialect) -> Vec<String> {
+    let is_ascii = dialect.rules().has_postgres_grammar;
     let mut quoted = false;
     let parts = list.split(|c| {
         quoted ^= c == '"';
@@ -72,9 +94,10 @@ pub(super) fn split_names(list: &str, separator: char) -> Vec<String> {
     });
     let unquote = |part: &str| match part.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
         Some(quoted) => quoted.replace("\"\"", "\""),
+        None if is_ascii => part.to_ascii_lowercase(),
         None => part.to_lowercase(),
     };
-    parts.map(str::trim).map(unquote).collect()
+    parts.map(|part| unquote(if is_ascii { part.trim_ascii() } else { part.trim() })).collect()
 }
 
 pub fn index_oid(table: &TableDesc) -> u32 {

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use crdb_settings::Dialect;
 use crdb_sqlfront::ast::{Ident, ObjectName, PG_TEMP};
 use crdb_value::names::quote_ident;
 use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, schema_oid};
@@ -45,14 +46,15 @@ pub struct PathSource<'a> {
     pub database: &'a str,
     /// The value of the variable `search_path`.
     pub setting: &'a str,
+    pub dialect: Dialect,
     pub user: &'a str,
     pub rights: &'a Rights,
     pub session: u128,
 }
 
 /// Lists the schemas that a value of `search_path` names for `user`, whether or not they exist.
-pub fn named_schemas(setting: &str, user: &str) -> Vec<String> {
-    let names = split_names(setting, ',').into_iter();
+pub fn named_schemas(setting: &str, user: &str, dialect: Dialect) -> Vec<String> {
+    let names = split_names(setting, ',', dialect).into_iter();
     names.map(|name| if name == "$user" { user.to_owned() } else { name }).collect()
 }
 
@@ -91,7 +93,7 @@ impl SearchPath {
         let has_role = source.rights.role().is_ok();
         let is_usable =
             |id| !has_role || source.rights.held(Object::Schema(id)).privileges & USAGE != 0;
-        for name in &named_schemas(source.setting, source.user) {
+        for name in &named_schemas(source.setting, source.user, source.dialect) {
             path.creates_temporary |= name == PG_TEMP && path.schemas.is_empty();
             let found = path.schema(catalog, source.database, name).filter(|schema| {
                 let is_allowed = |id| is_usable(id) && !path.is_foreign(catalog, id);

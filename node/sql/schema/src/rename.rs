@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use crdb_settings::Version;
+use crdb_settings::{Dialect, Version};
 use crdb_sql_catalog::acl::CREATE;
 use crdb_sql_catalog::columns::edit_sql;
+use crdb_sql_catalog::dialect_mark::dialect_of;
 use crdb_sql_catalog::{
     Access, CatalogData, Need, Object, SequenceDesc, TableDesc, TableName, duplicate_relation,
-    split_relation_name, undefined_table,
+    relation_name_readings, undefined_table,
 };
 use crdb_sql_plan::analyze::{is_index_name, rename_index};
 use crdb_sql_runtime::context::SessionInfo;
@@ -51,22 +52,27 @@ pub fn rename_table(table: &mut TableDesc, name: &str) {
 /// Renames a sequence in the defaults of a table. Returns whether one of them calls it.
 pub fn rename_in_defaults(table: &mut TableDesc, sequence: &SequenceDesc, name: &str) -> bool {
     let users = table.columns.iter_mut().filter(|it| it.sequences.contains(&sequence.id));
-    let rename = |part: &mut ast::Expr| {
+    let rename = |part: &mut ast::Expr, dialect: Dialect| {
         let ast::Expr::Function(call) = part else { return false };
         let takes_name = ["nextval", "currval", "setval"].contains(&call.name.last().as_str());
         let ast::FunctionArgs::List(args) = &mut call.args else { return false };
         let Some(first) = args.first_mut().filter(|_| takes_name) else { return false };
         first.visit(&mut |it: &mut ast::Expr| {
             let ast::Expr::Literal(ast::Literal::String(text), _) = it else { return };
-            let mut parts = split_relation_name(text);
-            if parts.pop().is_some_and(|last| last == sequence.name) {
+            let mut readings = relation_name_readings(text, dialect).into_iter();
+            if let Some(mut parts) = readings.find(|it| it.last() == Some(&sequence.name)) {
+                parts.pop();
                 let parts = parts.iter().map(String::as_str).chain([name]);
                 *text = parts.map(quote_ident).collect::<Vec<_>>().join(".");
             }
         });
         true
     };
-    users.filter_map(|it| it.default.as_mut()).map(|sql| edit_sql(sql, rename)).count() > 0
+    let edit = |sql: &mut String| {
+        let dialect = dialect_of(sql);
+        edit_sql(sql, |part| rename(part, dialect));
+    };
+    users.filter_map(|it| it.default.as_mut()).map(edit).count() > 0
 }
 
 impl TableEdits<'_> {

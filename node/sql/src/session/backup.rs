@@ -188,7 +188,7 @@ impl Session {
                     names: parts(false),
                     wildcards: parts(true),
                     current_database: env.database.clone(),
-                    search_path: named_schemas(setting, env.current_user()),
+                    search_path: named_schemas(setting, env.current_user(), env.dialect),
                 }
             }
         };

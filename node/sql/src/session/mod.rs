@@ -402,6 +402,7 @@ impl Session {
         let source = PathSource {
             database: &env.database,
             setting: env.vars.get("search_path").unwrap_or_default(),
+            dialect: env.dialect,
             user: env.current_user(),
             rights: &env.rights,
             session: self.registration.id(),

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crdb_settings::Dialect;
-use crdb_sql_catalog::{CatalogData, SchemaRef, SearchPath, split_relation_name};
+use crdb_sql_catalog::{
+    CatalogData, SchemaRef, SearchPath, relation_name_readings, split_relation_name,
+};
 use crdb_sql_expr::Env;
 use crdb_sql_expr::func::procs;
 use crdb_sqlfront::TYPE_KEYWORDS;
@@ -69,12 +71,13 @@ impl CatalogNames {
 
 impl RelationNames for CatalogNames {
     fn relation_oid(&self, name: &str) -> Option<u32> {
-        let parts = split_relation_name(name);
-        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        let (relation, qualifier) = parts.split_last()?;
-        let qualifier = self.path.qualifier(&self.catalog, qualifier)?;
-        let schemas = self.path.candidates(&self.catalog, qualifier);
-        schemas.into_iter().find_map(|schema| self.find(schema, relation))
+        relation_name_readings(name, self.dialect).iter().find_map(|parts| {
+            let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+            let (relation, qualifier) = parts.split_last()?;
+            let qualifier = self.path.qualifier(&self.catalog, qualifier)?;
+            let schemas = self.path.candidates(&self.catalog, qualifier);
+            schemas.into_iter().find_map(|schema| self.find(schema, relation))
+        })
     }
 
     fn relation_name(&self, oid: u32) -> Option<String> {
@@ -93,7 +96,7 @@ impl RelationNames for CatalogNames {
     }
 
     fn schema_oid(&self, name: &str) -> Option<u32> {
-        let [name] = <[String; 1]>::try_from(split_relation_name(name)).ok()?;
+        let [name] = <[String; 1]>::try_from(split_relation_name(name, self.dialect)).ok()?;
         match self.path.schema(&self.catalog, &self.path.database, &name)? {
             SchemaRef::Stored(id) => Some(self.catalog.schema_oid(id)),
             SchemaRef::BuiltIn(name) => schema_oid(name),
@@ -106,7 +109,7 @@ impl RelationNames for CatalogNames {
 
     fn type_oid(&self, name: &str) -> Option<u32> {
         let element = name.trim_end().strip_suffix("[]");
-        let parts = split_relation_name(element.unwrap_or(name));
+        let parts = split_relation_name(element.unwrap_or(name), self.dialect);
         let ty = self
             .path
             .user_type(&self.catalog, &Vec::from_iter(parts.iter().map(String::as_str)))?;
@@ -115,7 +118,7 @@ impl RelationNames for CatalogNames {
 
     fn hiding_type_oid(&self, name: &str) -> Option<u32> {
         let element = name.trim().trim_end_matches("[]");
-        let [only] = <[String; 1]>::try_from(split_relation_name(element)).ok()?;
+        let [only] = <[String; 1]>::try_from(split_relation_name(element, self.dialect)).ok()?;
         let is_searched = self.dialect.rules().has_postgres_overloads
             && !TYPE_KEYWORDS.iter().any(|it| it.eq_ignore_ascii_case(element));
         self.path.type_before_catalog(&self.catalog, &only).filter(|_| is_searched)?;

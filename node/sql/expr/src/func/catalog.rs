@@ -18,7 +18,7 @@ pub(super) fn oid_at(args: &[Datum]) -> u32 {
 pub(super) fn table_is_visible(ctx: &EvalCtx<'_>, oid: u32) -> Option<bool> {
     let oid = ctx.env.catalog.as_ref()?.shown_index(oid).map_or(oid, |(table, _)| table.oid());
     let names = ctx.env.format.names.as_ref()?;
-    Some(split_relation_name(&names.relation_name(oid)?).len() == 1)
+    Some(split_relation_name(&names.relation_name(oid)?, ctx.env.dialect).len() == 1)
 }
 
 /// Implements `pg_get_indexdef`: the definition of an index, or of one of its columns.

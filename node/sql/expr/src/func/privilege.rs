@@ -7,7 +7,8 @@ use crdb_sql_catalog::role::{
     DATABASE_OWNER, DATABASE_OWNER_OID, PUBLIC_ROLE, RoleId, lists_database_owner, undefined_role,
 };
 use crdb_sql_catalog::{
-    CatalogData, Need, Object, Rights, SchemaRef, split_relation_name, undefined_schema,
+    CatalogData, Need, Object, Rights, SchemaRef, split_relation_name, truncated_name,
+    undefined_schema,
 };
 use crdb_sqlfront::ast::Privilege;
 use crdb_value::system_names::{CRDB_INTERNAL, PG_CATALOG, PUBLIC};
@@ -48,7 +49,7 @@ fn role_id(ctx: &EvalCtx<'_>, role: &Datum) -> Result<RoleId> {
                 .map(|it| it.access.database.owner())
                 .ok_or_else(|| undefined_role(DATABASE_OWNER))
         }
-        (Some(name), _) => catalog.roles.grantee(name),
+        (Some(name), _) => catalog.roles.grantee(truncated_name(name, ctx.env.dialect)),
         (None, 0) => Ok(PUBLIC_ROLE),
         (None, oid) => Ok(oid.into()),
     }
@@ -123,7 +124,7 @@ fn table(inquiry: &Inquiry<'_>) -> Result<Option<bool>> {
     }
     let Some(names) = &inquiry.ctx.env.format.names else { return Ok(None) };
     let Some(name) = names.relation_name(oid) else { return Ok(None) };
-    let name = split_relation_name(&name).pop().unwrap_or_default();
+    let name = split_relation_name(&name, inquiry.ctx.env.dialect).pop().unwrap_or_default();
     let is_in = |schema: &&str| names.relation_oid(&format!("{schema}.{name}")) == Some(oid);
     let schema = [PG_CATALOG, CRDB_INTERNAL].into_iter().find(is_in);
     let need = schema.and_then(|schema| Need::of_virtual_table(schema, &name));

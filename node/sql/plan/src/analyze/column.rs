@@ -1,5 +1,6 @@
 //! Analysis of the definition of a column: its type, its default and its sequence.
 
+use crdb_settings::Dialect;
 use crdb_sql_catalog::columns::ROW_ID_DEFAULT;
 use crdb_sql_catalog::{
     CatalogData, ColumnDesc, IdentityKind, NewTable, SequenceDesc, SequenceOwner, TableDesc,
@@ -61,7 +62,7 @@ pub(super) fn own_sequence_error(
     if let Some(default) = &def.default {
         default.clone().visit(&mut |part: &mut ast::Expr| {
             if let ast::Expr::Literal(ast::Literal::String(text), _) = part {
-                names_own |= split_relation_name(text).pop().is_some_and(is_own);
+                names_own |= split_relation_name(text, info.env.dialect).pop().is_some_and(is_own);
             }
         });
     }
@@ -231,8 +232,10 @@ pub(super) fn set_default(
     let value;
     (value, column.sequences) = check_default(info, snapshot, &marked, column)?;
     // Most defaults mean the same in all dialects, and some are recognized by their text.
-    let is_alike =
-        mark.is_none() || check_default(info, snapshot, e, column).is_ok_and(|it| it.0 == value);
+    let is_alike = mark.is_none_or(|mark| {
+        (column.sequences.is_empty() || has_portable_names(e, mark))
+            && check_default(info, snapshot, e, column).is_ok_and(|it| it.0 == value)
+    });
     let e = if is_alike && dialect_mark::split(e).0.is_none() { e } else { &marked };
     let mut sequences = column.sequences.iter().filter_map(|id| snapshot.sequence_by_id(*id));
     if sequences.any(|it| it.database != database) {
@@ -241,6 +244,18 @@ pub(super) fn set_default(
     }
     column.default = Some(with_qualified_types(info, snapshot, database, e)?.to_string());
     Ok(())
+}
+
+/// Whether the released dialects read the strings of a default as the same names as `dialect`.
+fn has_portable_names(e: &ast::Expr, dialect: Dialect) -> bool {
+    let mut is_portable = true;
+    e.clone().visit(&mut |part: &mut ast::Expr| {
+        if let ast::Expr::Literal(ast::Literal::String(text), _) = part {
+            is_portable &=
+                split_relation_name(text, dialect) == split_relation_name(text, Dialect::default());
+        }
+    });
+    is_portable
 }
 
 /// Rewords the `error` of assigning a value of type `found` to a column, if that is a mismatch.

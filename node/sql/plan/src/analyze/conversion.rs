@@ -74,6 +74,7 @@ pub fn statement_env(info: AnalysisContext<'_>, settings: &ConversionSettings) -
     let source = PathSource {
         database: &settings.database,
         setting: &settings.search_path,
+        dialect: env.dialect,
         user: &settings.user,
         rights: &env.rights,
         session: 0,

@@ -38,7 +38,7 @@ impl Analyzer<'_> {
             self.uses.extend(database.map(|it| TableUse { table: it.id, writes: false }));
             return Ok(false);
         };
-        let oid = match self.snapshot.bound_sequence(&self.default_sequences, text) {
+        let oid = match self.snapshot.bound_sequence(&self.default_sequences, text, self.dialect) {
             Some(sequence) => Datum::Oid(sequence.oid()),
             None => Datum::decode_text(SqlType::Regclass, text, &self.info.env.format)?,
         };
