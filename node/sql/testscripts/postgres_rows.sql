@@ -81,3 +81,11 @@ SELECT ROW(1, 2)::record, (ROW(1, 2)::record).f2, NULL::record IS NULL, ROW(1, N
 SELECT 1::record
 
 SELECT '(1,2)'::record
+
+CREATE VIEW totals AS SELECT ROW(x, y)::text AS r, grouping(ROW(x, y)) AS g FROM (VALUES (1, 2)) t (x, y) GROUP BY ROLLUP (ROW(x, y))
+
+SELECT coalesce(r, 'total') AS r, g FROM totals ORDER BY g
+
+SELECT count(*) FROM (VALUES (1), (1)) t (x) GROUP BY ROW(1), (x, ROW(7))
+
+SELECT x FROM (VALUES (1)) t (x) GROUP BY ROW(x)

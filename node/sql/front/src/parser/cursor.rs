@@ -88,6 +88,12 @@ impl<'a> Cursor<'a> {
             .is_some_and(|it| it.lexeme.token == Token::RParen)
     }
 
+    /// Whether the token at a position is this keyword or operator.
+    pub(super) fn is_at(&self, pos: Pos, text: &str) -> bool {
+        let at = self.tokens.partition_point(|it| it.pos < pos);
+        self.tokens.get(at).is_some_and(|it| it.lexeme.is(text))
+    }
+
     /// Whether any remaining token is this keyword or operator.
     pub(super) fn has_ahead(&self, text: &str) -> bool {
         self.tokens.iter().skip(self.at).any(|it| it.lexeme.is(text))

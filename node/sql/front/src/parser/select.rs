@@ -2,8 +2,10 @@
 
 use super::cursor::Cursor;
 use super::name::{OBJECT_PARTS_MAX, limit_parts};
+use super::types::built_in;
 use crate::ast::{
     ALL_FIELDS, Distinct, Expr, Grouping, GroupingItem, ObjectName, Select, SelectItem,
+    TypeModifiers,
 };
 use crate::error::{ParseError, Result};
 use crate::lexer::Token;
@@ -146,15 +148,22 @@ impl Cursor<'_> {
     fn grouping_set(&mut self, keys: &mut Vec<Expr>) -> Result<Vec<usize>> {
         let first = keys.len();
         if !self.eat_words(&["(", ")"]) {
-            flatten_rows(self.expr()?, keys);
+            let expr = self.expr()?;
+            self.flatten_rows(expr, keys);
         }
         Ok((first..keys.len()).collect())
     }
-}
 
-fn flatten_rows(expr: Expr, keys: &mut Vec<Expr>) {
-    match expr {
-        Expr::Row(items, _) => items.into_iter().for_each(|item| flatten_rows(item, keys)),
-        other => keys.push(other),
+    fn flatten_rows(&self, expr: Expr, keys: &mut Vec<Expr>) {
+        match expr {
+            // In PostgreSQL, `ROW(...)` is one key. The cast keeps it whole in stored text, which
+            // is parsed by the other grammar.
+            Expr::Row(_, pos) if self.is_postgres() && self.is_at(pos, "ROW") => {
+                let ty = built_in("record", TypeModifiers::None, pos);
+                keys.push(Expr::Cast { expr: Box::new(expr), ty, pos });
+            }
+            Expr::Row(items, _) => items.into_iter().for_each(|it| self.flatten_rows(it, keys)),
+            other => keys.push(other),
+        }
     }
 }

@@ -60,6 +60,22 @@ pub(super) fn cast_to_record(value: Typed, ty: &ast::TypeName) -> Result<Typed> 
     }
 }
 
+/// Returns a key of GROUP BY without the cast by which the parser keeps `ROW(...)` whole, because a
+/// user's type may have the name `record`.
+pub(super) fn without_record_cast(key: &ast::Expr) -> &ast::Expr {
+    match key {
+        ast::Expr::Cast { expr, ty, .. }
+            if matches!(**expr, ast::Expr::Row(..))
+                && is_record_type(ty)
+                && ty.array_depth == 0
+                && !ty.is_searched =>
+        {
+            expr
+        }
+        _ => key,
+    }
+}
+
 /// Whether an expression is `NULL::record`.
 fn is_null_record(e: &ast::Expr) -> bool {
     let ast::Expr::Cast { expr, ty, .. } = e else { return false };

@@ -5,6 +5,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::bindings::{record_pos, wildcard_pos};
+use super::composite_types::without_record_cast;
 use super::grouping_sets::{GroupBy, GroupKey};
 use super::output::SelectList;
 use super::output_name::{is_named_by_subquery, output_name};
@@ -258,6 +259,7 @@ impl Analyzer<'_> {
         let (mut groups, mut columns) = (Vec::new(), Vec::<Column>::new());
         columns.extend(items.iter().filter(|_| !list.is_empty()).map(|i| i.column.clone()));
         for e in list {
+            let e = if self.has_postgres_overloads() { without_record_cast(e) } else { e };
             // A name means the query's own column, else an output column, else an outer query's.
             let by_number = matches!(e, ast::Expr::Literal(ast::Literal::Number(_), _))
                 || self.has_postgres_overloads() && signed_number(e).is_some();
