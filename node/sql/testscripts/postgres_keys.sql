@@ -95,3 +95,15 @@ DROP INDEX IF EXISTS indexed_by_a, of_indexed
 DROP INDEX IF EXISTS missing
 
 SELECT indexname FROM pg_indexes WHERE tablename = 'indexed'
+
+-- A DROP INDEX that fails drops none of its indexes.
+
+CREATE UNIQUE INDEX once ON indexed (a)
+
+DROP INDEX once, missing
+
+INSERT INTO indexed VALUES (1), (1)
+
+DROP INDEX once, indexed_by_a
+
+INSERT INTO indexed VALUES (1), (1)

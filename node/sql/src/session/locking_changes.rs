@@ -66,7 +66,8 @@ impl Session {
             Statement::AlterTable(alter) => {
                 alter.actions.iter().any(|it| is_fence(it) || has_timeout && outruns_timeout(it))
             }
-            Statement::DropIndex(drop) => has_timeout && !drop.concurrently,
+            // Online, the first indexes would stay dropped if a later one fails.
+            Statement::DropIndex(drop) => drop.names.len() > 1 || has_timeout && !drop.concurrently,
             Statement::DropTable(_) | Statement::AlterSequence(_) => has_timeout,
             // It takes a lock for each object, which is much slower than the online drop.
             Statement::DropSchema(drop) => has_timeout && drop.behavior == DropBehavior::Cascade,
