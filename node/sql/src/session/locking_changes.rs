@@ -1,42 +1,45 @@
 //! The schema changes that lock their relation even outside a transaction, as in PostgreSQL.
 //!
-//! Online, they would take effect before the open transactions have ended. None of them reads rows,
-//! so the lock is short once it is granted. But an ALTER TABLE is atomic, so its other actions run
-//! under the lock too, even those that read or rewrite the table.
+//! Online, they would take effect before the open transactions have ended, and so change the
+//! meaning of those transactions' names and statements. Changes that only restrict writes, such as
+//! a new index or CHECK, stay online. An ALTER TABLE is atomic, so if one action needs the lock,
+//! all run under it.
 
 use crdb_sqlfront::ast::{
     AlterTableAction as Action, ColumnChange, DropBehavior, RelationChange, Statement,
-    TypeStatement, ViewStatement,
+    TableConstraint, TypeStatement, ViewStatement,
 };
 
 use super::Session;
 
-/// Whether the next step of a migration, such as a copy or a backfill, relies on the end of the
-/// transactions that began before an action.
-fn is_fence(action: &Action) -> bool {
+/// Whether an action can change what the statements of an open transaction read or write.
+fn needs_lock(action: &Action) -> bool {
     match action {
-        Action::RenameColumn(..) | Action::AddConstraint { not_valid: true, .. } => true,
+        Action::AddColumn { .. }
+        | Action::DropColumn { .. }
+        | Action::RenameColumn(..)
+        | Action::DropConstraint { .. }
+        | Action::RenameConstraint(..) => true,
+        // The cascades of a foreign key would outlast its failed validation. After NOT VALID, a
+        // backfill relies on the end of the earlier writers.
+        Action::AddConstraint { constraint, not_valid } => {
+            *not_valid || matches!(**constraint, TableConstraint::ForeignKey(_))
+        }
         Action::AlterColumn(_, change) => matches!(
             **change,
             ColumnChange::SetDefault(_)
                 | ColumnChange::DropDefault
+                | ColumnChange::DropNotNull
                 | ColumnChange::AddIdentity(_)
                 | ColumnChange::SetIdentity { .. }
                 | ColumnChange::DropIdentity { .. }
                 | ColumnChange::DropExpression { .. }
         ),
-        _ => false,
-    }
-}
-
-/// Whether an action that runs online takes effect before `lock_timeout` can stop it.
-fn outruns_timeout(action: &Action) -> bool {
-    match action {
-        Action::DropColumn { .. }
-        | Action::DropConstraint { .. }
-        | Action::RenameConstraint(..) => true,
-        Action::AlterColumn(_, change) => matches!(**change, ColumnChange::DropNotNull),
-        _ => false,
+        Action::AddUsingIndex { .. }
+        | Action::ValidateConstraint(_)
+        | Action::AlterConstraint(..)
+        | Action::AlterPrimaryKey(..)
+        | Action::Storage(_) => false,
     }
 }
 
@@ -54,23 +57,22 @@ fn changes_view(statement: &ViewStatement) -> bool {
 impl Session {
     /// Whether a statement has to run in a transaction of its own.
     pub(super) fn needs_table_lock(&self, statement: &Statement) -> bool {
-        // An online drop waits afterwards, when a timeout can no longer undo it.
-        let has_timeout = !self.lock_timeout.is_zero();
         let locks = match statement {
             Statement::AlterRelation(alter) => matches!(alter.change, RelationChange::Rename(_)),
-            Statement::SetSchema(_) | Statement::DropSequence(_) | Statement::Policy(_) => true,
+            Statement::SetSchema(_)
+            | Statement::DropTable(_)
+            | Statement::DropSequence(_)
+            | Statement::Policy(_) => true,
+            Statement::DropSchema(drop) => drop.behavior == DropBehavior::Cascade,
             Statement::View(view) => changes_view(view),
             Statement::Type(ty) => {
                 matches!(**ty, TypeStatement::Drop { behavior: DropBehavior::Cascade, .. })
             }
-            Statement::AlterTable(alter) => {
-                alter.actions.iter().any(|it| is_fence(it) || has_timeout && outruns_timeout(it))
-            }
+            Statement::AlterTable(alter) => alter.actions.iter().any(needs_lock),
             // Online, the first indexes would stay dropped if a later one fails.
-            Statement::DropIndex(drop) => drop.names.len() > 1 || has_timeout && !drop.concurrently,
-            Statement::DropTable(_) | Statement::AlterSequence(_) => has_timeout,
-            // It takes a lock for each object, which is much slower than the online drop.
-            Statement::DropSchema(drop) => has_timeout && drop.behavior == DropBehavior::Cascade,
+            Statement::DropIndex(drop) => drop.names.len() > 1 || !drop.concurrently,
+            // Online, it would take effect before a timeout can stop it.
+            Statement::AlterSequence(_) => !self.lock_timeout.is_zero(),
             _ => false,
         };
         locks && self.txn.is_none() && self.info.env.dialect.rules().has_postgres_locks

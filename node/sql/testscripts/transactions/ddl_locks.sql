@@ -174,3 +174,48 @@ a> INSERT INTO s.items (v) VALUES (3)
 a> COMMIT
 b.
 a> SELECT count(id) FROM s.items
+
+-- The columns of a table stay as they are until a transaction that has used it ends.
+b> CREATE TABLE prices (id INT PRIMARY KEY, old INT, price INT, discount INT DEFAULT 0)
+a> BEGIN
+a> INSERT INTO prices VALUES (1, 10, 100)
+b& ALTER TABLE prices DROP COLUMN old
+a> INSERT INTO prices VALUES (2, 20, 200)
+a> COMMIT
+b.
+a> BEGIN
+a> TABLE prices
+b& ALTER TABLE prices ADD COLUMN tax INT
+a> TABLE prices
+a> COMMIT
+b.
+
+-- So does its name, which would otherwise mean the next table in the search path.
+b> CREATE SCHEMA tenant
+b> CREATE TABLE tenant.prices (id INT)
+b> CREATE TABLE tenant.items (id INT)
+a> SET search_path = tenant, public
+a> BEGIN
+a> INSERT INTO prices VALUES (5)
+b& DROP TABLE tenant.prices
+a> DELETE FROM prices
+a> COMMIT
+b.
+a> BEGIN
+a> INSERT INTO items VALUES (5)
+b& DROP SCHEMA tenant CASCADE
+a> DELETE FROM items
+a> COMMIT
+b.
+a> RESET search_path
+
+-- A foreign key that fails its validation has cascaded nothing.
+b> CREATE TABLE orders (id INT PRIMARY KEY, price INT)
+b> INSERT INTO orders VALUES (1, 1), (2, 99)
+a> BEGIN
+a> INSERT INTO orders VALUES (3, 2)
+b& ALTER TABLE orders ADD FOREIGN KEY (price) REFERENCES prices ON DELETE CASCADE
+a> DELETE FROM prices WHERE id = 1
+a> COMMIT
+b.
+a> TABLE orders
