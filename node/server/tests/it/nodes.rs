@@ -1,9 +1,10 @@
 //! Tests of whole nodes in one process, with real sockets and real stores.
 
-use std::fs;
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
+use std::{fs, io};
 
 use crdb_keys::{Timestamp, layout};
 use crdb_proto::admin::admin_client::AdminClient;
@@ -28,19 +29,39 @@ use tokio_util::task::TaskTracker;
 use tonic::Code;
 
 /// Copies the data directory of a stopped node, which keeps it locked until the node is dropped.
+///
+/// Its RocksDB goes on flushing and compacting, so a copy counts only if no file changed meanwhile.
 pub(crate) fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let (path, target) = {
-            let entry = entry.unwrap();
-            (entry.path(), to.join(entry.file_name()))
-        };
-        if path.is_dir() {
-            copy(&path, &target);
-        } else {
-            fs::copy(&path, &target).unwrap();
+    let attempt = || -> io::Result<()> {
+        if to.exists() {
+            fs::remove_dir_all(to)?;
         }
+        let before = entries(from)?;
+        fs::create_dir_all(to)?;
+        for (path, length) in &before {
+            let target = to.join(path.strip_prefix(from).unwrap());
+            match length {
+                Some(_) => drop(fs::copy(path, target)?),
+                None => fs::create_dir_all(target)?,
+            }
+        }
+        if entries(from)? == before { Ok(()) } else { Err(io::Error::other("a file changed")) }
+    };
+    Timeout::Short.poll("the store is copied at rest").until(attempt).unwrap();
+}
+
+/// Lists a directory recursively, parents first, with the length of each file.
+fn entries(dir: &Path) -> io::Result<BTreeMap<PathBuf, Option<u64>>> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        let metadata = path.metadata()?;
+        if metadata.is_dir() {
+            found.extend(entries(&path)?);
+        }
+        found.insert(path, metadata.is_file().then_some(metadata.len()));
     }
+    Ok(found)
 }
 
 fn any_port() -> Address {
