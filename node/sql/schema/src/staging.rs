@@ -22,7 +22,10 @@ use super::regions::has_region_partitions;
 /// Returns the error for a change that would have to move replicas first.
 fn placement_error() -> SqlError {
     SqlError::unsupported("changing partitions or zone configurations inside a transaction")
-        .with_hint("Run the statement outside of BEGIN and COMMIT.")
+        .with_hint(
+            "Run the statement outside of BEGIN and COMMIT. The dialect postgresql15 has \
+             transactions of its own for it, so SET dialect = postgresql first.",
+        )
 }
 
 fn is_unfinished(table: &TableDesc) -> bool {

@@ -57,6 +57,8 @@ fn changes_view(statement: &ViewStatement) -> bool {
 impl Session {
     /// Whether a statement has to run in a transaction of its own.
     pub(super) fn needs_table_lock(&self, statement: &Statement) -> bool {
+        // An online change takes effect before a timeout can stop it.
+        let has_timeout = !self.lock_timeout.is_zero();
         let locks = match statement {
             Statement::AlterRelation(alter) => matches!(alter.change, RelationChange::Rename(_)),
             Statement::SetSchema(_)
@@ -70,9 +72,8 @@ impl Session {
             }
             Statement::AlterTable(alter) => alter.actions.iter().any(needs_lock),
             // Online, the first indexes would stay dropped if a later one fails.
-            Statement::DropIndex(drop) => drop.names.len() > 1 || !drop.concurrently,
-            // Online, it would take effect before a timeout can stop it.
-            Statement::AlterSequence(_) => !self.lock_timeout.is_zero(),
+            Statement::DropIndex(drop) => drop.names.len() > 1 || has_timeout && !drop.concurrently,
+            Statement::AlterSequence(_) => has_timeout,
             _ => false,
         };
         locks && self.txn.is_none() && self.info.env.dialect.rules().has_postgres_locks
